@@ -8,13 +8,14 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target"
 )
 
 const (
 	importPrefix = "import-"
 
-	// importSpare is the number of bytes that an import leaves free on the file system, which it shares with the write log.
+	// importSpare is the least number of bytes that an import leaves free on the file system, which it shares with the write log.
 	importSpare = 256 << 20
 )
 
@@ -46,8 +47,9 @@ func (g *Group) NewImport(size int64) (*Import, error) {
 
 // CheckSpace returns target.ErrNoSpace if n more bytes would use the disk space that is reserved for hosts' writes.
 func (i *Import) CheckSpace(n int64) error {
-	if free, short := i.dir.lacksSpace(n + importSpare); short {
-		return fmt.Errorf("%w: an import needs %d bytes and %d more must stay free, but %d are free", target.ErrNoSpace, n, int64(importSpare), free)
+	spare := max(importSpare, reserve.Measure(i.dir.path).Reserve())
+	if free, short := i.dir.lacksSpace(n + spare); short {
+		return fmt.Errorf("%w: an import needs %d bytes and %d more must stay free, but %d are free", target.ErrNoSpace, n, spare, free)
 	}
 	return nil
 }

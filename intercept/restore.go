@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/intercept/wal"
 )
@@ -140,7 +141,23 @@ func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	if off < 0 || off%leaf.BlockSize != 0 || off+int64(len(p)) > v.size || len(p)%leaf.BlockSize != 0 && off+int64(len(p)) != v.size {
 		return fmt.Errorf("filling [%d, %d) of a volume of %d bytes: %w", off, off+int64(len(p)), v.size, ErrArgument)
 	}
-	leaves := leavesOf(p)
+	return r.store(volume, p, off, leavesOf(p))
+}
+
+// MarkLost stands in for WriteAt for the block at off, which has the leaf want but cannot be fetched. The block gets poison and keeps
+// its leaf. It is therefore damaged like any other: reads fail, and it is repaired if a good copy becomes reachable.
+func (r *Restoring) MarkLost(volume int, off int64, want leaf.Leaf) error {
+	v := &r.volumes[volume]
+	if off < 0 || off%leaf.BlockSize != 0 || off >= v.size {
+		return fmt.Errorf("lost block at %d of a volume of %d bytes: %w", off, v.size, ErrArgument)
+	}
+	p := make([]byte, min(leaf.BlockSize, v.size-off))
+	poison.Fill(v.base.id, p)
+	return r.store(volume, p, off, []leaf.Leaf{want})
+}
+
+func (r *Restoring) store(volume int, p []byte, off int64, leaves []leaf.Leaf) error {
+	v := &r.volumes[volume]
 	was, err := r.Leaves(volume, off/leaf.BlockSize, len(leaves))
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/raftstore/internal/store"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -202,6 +203,10 @@ func (fakeReader) ExplainSince(context.Context, ident.VolumeID, ident.Point, int
 func (fakeReader) Content(context.Context, ident.VolumeID, int64, int64, int) (replica.Explanation, error) {
 	return replica.Explanation{}, nil
 }
+
+func (fakeReader) Volumes() []chain.VolumeState { return nil }
+
+func (fakeReader) Lost(ident.VolumeID, []target.Range, int) ([]target.Range, error) { return nil, nil }
 
 func (fakeReader) Device(ident.VolumeID) (target.Device, error) { return nil, replica.ErrNoVolume }
 

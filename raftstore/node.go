@@ -113,6 +113,7 @@ func (n *Node) open() error {
 	n.wg.Go(m.Enrolment.Serve)
 	n.wg.Go(m.Membership.JoinOrAnnounce)
 	n.wg.Go(n.services.scrubs.RunSchedule)
+	n.wg.Go(func() { report.WatchLost(n.ctx) })
 	return nil
 }
 

@@ -50,11 +50,11 @@ func (n *Node) newServices() (s services) {
 	s.sessions = commit.NewSessionService(n.raft, m.Reports, m.Levels, s.packs, o.Now, o.fault, n.log)
 	s.lending = dedup.New(n.raft, st.Copies, s.packs, o.Lending, st.Keys != nil)
 	s.points = points.NewPointService(n.raft, m.Reports, m.Levels, st)
-	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, m.Reports, n.log)
+	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
+	s.reads = points.NewReadService(n.raft, st.Copies, n.remote, m.Reports, s.scrubs.Damages, n.log)
 	s.locks = points.NewLockService(n.raft, m.Reports, m.Levels, s.reads, st.HasBucket())
 	s.points.Now = o.Now
-	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, n.log)
-	s.scrubs = scrub.New(n.ctx, n.raft, n.peers, st.Copies, n.folder.Path("scrubs"), o.ScrubEvery, o.Now, n.log)
+	s.disks = standby.New(n.raft, m.Levels, n.peers, st.Copies, st, n.log)
 	s.clones = clones.New(n.raft, n.peers, o.Clones, st.Claims)
 	s.status = status.New(n.raft, m.Reports, st.Copies, n.contacts)
 	return s

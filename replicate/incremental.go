@@ -11,7 +11,9 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
@@ -25,12 +27,16 @@ type IncrementalRestore struct {
 	opt RestoreOptions
 	at  ident.Point // the point that the directory fully contains; zero: none
 
+	// skipDamage marks the blocks that the provider cannot read as lost. It is off for a failback, whose source still has them.
+	skipDamage bool
+
 	mu      sync.Mutex // guards the fields below against the concurrent reads of one call
 	into    *intercept.Restoring
 	done    int64 // bytes compared
 	total   int64
 	near    int64
 	fetched int64
+	lost    []LostBlocks
 }
 
 // NewIncrementalRestore returns an IncrementalRestore. It does no I/O.
@@ -45,7 +51,7 @@ func (s *IncrementalRestore) At() ident.Point { return s.at }
 func (s *IncrementalRestore) Filled() Filled {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched}
+	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched, Lost: s.lost}
 }
 
 // Advance updates the directory to the point h, without taking the group over. The provider must keep both h and At until
@@ -250,8 +256,15 @@ func (s *IncrementalRestore) copyRun(ctx context.Context, p ident.Point, i int, 
 	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
 	fetched, near := 0, 0
 	if want[0] != 0 {
+		if s.opt.CheckSpace != nil {
+			if err := s.opt.CheckSpace(int64(len(b))); err != nil {
+				return err
+			}
+		}
 		var err error
-		if fetched, err = s.readRun(ctx, p, v, off, b, want); err != nil {
+		if fetched, err = s.readRun(ctx, p, v, off, b, want); s.skipDamage && errors.Is(err, rpc.ErrDamaged) {
+			return s.copyDamagedRun(ctx, p, i, v, off, want)
+		} else if err != nil {
 			return err
 		}
 		near = len(b) - fetched
@@ -259,7 +272,36 @@ func (s *IncrementalRestore) copyRun(ctx context.Context, p ident.Point, i int, 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fetched, s.near = s.fetched+int64(fetched), s.near+int64(near)
-	return s.into.WriteAt(i, b, off)
+	for at := 0; ; { // the point may have blocks that its gateway had lost
+		skip, n := poison.Find(v.ID, b[at:])
+		if n == 0 || !s.skipDamage {
+			return s.into.WriteAt(i, b, off)
+		}
+		s.noteLostLocked(v.Name, off+int64(at+skip), int64(n))
+		at += skip + n
+	}
+}
+
+// copyDamagedRun halves a run that the provider cannot read, until only the damaged blocks remain.
+func (s *IncrementalRestore) copyDamagedRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
+	if half := len(want) / 2; half > 0 {
+		if err := s.copyRun(ctx, p, i, v, off, want[:half]); err != nil {
+			return err
+		}
+		return s.copyRun(ctx, p, i, v, off+int64(half)*leaf.BlockSize, want[half:])
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noteLostLocked(v.Name, off, min(leaf.BlockSize, v.Size-off))
+	return s.into.MarkLost(i, off, want[0])
+}
+
+// noteLostLocked adds a range to the result. Volumes are filled one after another.
+func (s *IncrementalRestore) noteLostLocked(volume string, off, n int64) {
+	if len(s.lost) == 0 || s.lost[len(s.lost)-1].Volume != volume {
+		s.lost = append(s.lost, LostBlocks{Volume: volume})
+	}
+	s.lost[len(s.lost)-1].Ranges.Add(off, n)
 }
 
 // readRun fills b with the content at off, and returns the number of bytes that came from the provider.

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // RestoreOptions specify the group to restore, the destination and the gateway that takes the group over.
@@ -43,6 +44,9 @@ type RestoreOptions struct {
 
 	// NamesInUse lists the volumes of the gateway's other groups. The provider refuses the takeover if the group has one of the names.
 	NamesInUse []string
+
+	// CheckSpace is optional. It returns an error if n more bytes may not be written to Dir.
+	CheckSpace func(n int64) error
 }
 
 // The steps that RestoreOptions.Report is called with, as text for display.
@@ -58,6 +62,14 @@ type Filled struct {
 	Fetched int64 // bytes that came from the provider
 
 	Unreadable ident.Point // the newest point, if the provider could not read it and Point is an earlier one
+
+	Lost []LostBlocks // by volume
+}
+
+// LostBlocks are the blocks of a restored volume of which no good copy was reachable. Reads of them fail.
+type LostBlocks struct {
+	Volume string
+	Ranges ranges.Set
 }
 
 // ErrEmpty means that the cluster stores no point of the group, so there is nothing to restore.
@@ -66,9 +78,14 @@ var ErrEmpty = errors.New("the cluster holds no point of the group")
 // Restore takes the group over, which fences its current gateway, and copies the newest point into opt.Dir. On success
 // the directory is a group whose last commit is that point, and a Shipper with Act Restored continues from there. When
 // called again after a failure, Restore reuses the blocks in the directory whose hashes match.
+// It continues past blocks that the provider cannot read, and lists them in the result.
 func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
 	s := NewIncrementalRestore(opt)
 	defer s.Close()
+	s.skipDamage = true
+	if err := opt.checkSpaceForHead(ctx); err != nil {
+		return Filled{}, err
+	}
 	return s.Finish(ctx, ident.UUID{})
 }
 

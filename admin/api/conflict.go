@@ -19,8 +19,8 @@ func (d Disk) WayOut() string {
 			Step("to overwrite it and save its old content, detach it and then run", d.AddAgain()))
 	}
 	resolve := "weir disk conflict resolve " + shell.Word(d.ID)
-	return Steps(Step("to write the recovery point to the disk again, and save what that replaces", resolve+" --keep ours"),
-		Step("to leave the disk as it is, and detach it", resolve+" --keep theirs"))
+	return Steps(Step("if a machine uses the disk, it has the newer data; to leave it as it is, and detach it", resolve+" --keep theirs"),
+		Step("otherwise, to write the recovery point to the disk again, and save what that replaces", resolve+" --keep ours"))
 }
 
 // AddAgain returns the command that adds a detached disk again and saves the content that it overwrites.

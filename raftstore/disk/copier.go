@@ -16,6 +16,8 @@ type copier struct {
 	status    *statusHolder
 	job       *job            // the current operation
 	finishing context.Context // from Disk.begin; used for a change that has already started
+
+	checkSpace func(n int64) error // is called before n bytes are written
 }
 
 // steps pools the buffers for one step, so that an idle disk holds none.
@@ -35,6 +37,9 @@ func (k *copier) writeAll(to Content, blocks, bridges ranges.Set, u priority) er
 	k.job.setPriority(u)
 	return eachStep(blocks, func(first, count uint64) error {
 		if err := k.job.step(k.finishing); err != nil {
+			return err
+		}
+		if err := k.checkSpace(int64(count) * leaf.BlockSize); err != nil {
 			return err
 		}
 		among := bridges.Within(int64(first), int64(count))

@@ -79,7 +79,7 @@ func New(spec Spec, opt Options) (*Disk, error) {
 	opt.Logger = opt.Logger.With("disk", spec.ID, "place", spec.Place)
 	d := &Disk{spec: spec, opt: opt, status: statusHolder{status: Status{Spec: spec, State: Fresh}},
 		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger}}
-	d.copier.status = &d.status
+	d.copier.status, d.copier.checkSpace = &d.status, d.checkSpace
 	d.ctx, d.end = context.WithCancel(context.Background())
 	d.followCtx, d.stopFollowing = context.WithCancel(d.ctx)
 	return d, nil

@@ -355,6 +355,20 @@ func TestMachineHasTheDisk(t *testing.T) {
 	}
 	_ = in.Close()
 	_ = machine.Wait()
+	for _, again := range []string{"retried", "retried after a restart"} {
+		if err := r.Follow(t.Context(), r.h); !errors.Is(err, ErrBusy) {
+			t.Fatalf("the machine is off, and the refused disk is %s: %v", again, err)
+		}
+		if r.Disk, err = New(r.spec, r.opt); err != nil {
+			t.Fatal(err)
+		}
+	}
+	added := r.spec
+	added.ID = ident.NewUUID()
+	if r.Disk, err = New(added, r.opt); err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
 	r.shows(m)
 	if out, err := exec.Command("qemu-io", "-f", "raw", "-c", "write 0 512", r.spec.Place).CombinedOutput(); err == nil && !strings.Contains(string(out), "lock") {
 		t.Errorf("QEMU writes to a disk that follows: %s", out)

@@ -83,6 +83,9 @@ func (d *Disk) loadState() {
 // openBacking opens the disk's backing. A missing file is not created if the disk has held a point before, because its
 // file system may just not be mounted.
 func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, error) {
+	if err := d.records.checkNotRefused(); err != nil {
+		return nil, false, err
+	}
 	shown, err := d.records.everHeldPoint()
 	if err != nil {
 		return nil, false, err
@@ -90,6 +93,9 @@ func (d *Disk) openBacking(ctx context.Context, side *sidecar) (Backing, bool, e
 	isNew := !shown && (side == nil || side.Disk != d.spec.ID)
 	defer asking(&d.status.pendingSince)()
 	b, created, err := d.opt.OpenBacking(ctx, d.spec, isNew)
+	if isNew && errors.Is(err, ErrBusy) {
+		err = d.records.refuseBusy(err)
+	}
 	if err != nil {
 		return nil, false, err
 	}

@@ -19,7 +19,8 @@ type records struct {
 	fs           vfs.FS
 	dir          string // the node's directory for state files
 	log          *slog.Logger
-	markerExists bool // the marker at markerPath is known to exist
+	markerExists bool  // the marker at markerPath is known to exist
+	refusal      error // from refuseBusy
 }
 
 // store durably replaces the disk's sidecar.

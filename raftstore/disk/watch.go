@@ -47,6 +47,10 @@ func (b *file) stamp(fresh bool) stamp {
 	if err := unix.Fstat(int(b.f.Fd()), &st); err != nil {
 		return stamp{}
 	}
+	return stampOf(&st)
+}
+
+func stampOf(st *unix.Stat_t) stamp {
 	return stamp{File: st.Ino, Size: st.Size, Changed: st.Mtim.Nano()}
 }
 

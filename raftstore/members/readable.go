@@ -94,6 +94,22 @@ func (r Readability) Damaged(e meta.Entry) bool {
 	})
 }
 
+// LostRanges returns the lost ranges of the newest verified point, according to the reachable replica that has the fewest.
+func (r Readability) LostRanges() (list []*rpc.LostRange) {
+	var best *peer.GroupReport
+	for _, m := range r {
+		if m.GetVerified() > best.GetVerified() || m.GetVerified() == best.GetVerified() && len(m.GetLost()) < len(best.GetLost()) {
+			best = m
+		}
+	}
+	for _, b := range best.GetLost() {
+		if lost := new(rpc.LostRange); proto.Unmarshal(b, lost) == nil {
+			list = append(list, lost)
+		}
+	}
+	return list
+}
+
 // Readability returns the readability of a group according to the latest reports, which only the leader collects regularly.
 func (h *Reports) Readability(s *meta.State, id ident.GroupID) Readability {
 	replicas, _ := s.ReplicasOf(id) // an unknown group has none

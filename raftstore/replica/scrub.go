@@ -28,7 +28,7 @@ func RebuildIndex(ctx context.Context, opt Options, pasts []index.Manifest, agai
 func (s *Set) MissingKey() error { return s.store.MissingKey() }
 
 // Scrub checks every store pack, every referenced object and the whole index of this node. It reads at most bytesPerSecond, or
-// without limit if that is 0. It repairs damage from other replicas where it can, and reports the rest. Data that no point needs
+// without limit if that is 0. It repairs damage from standby disks and other replicas, and reports the rest. Data that no point needs
 // any more does not count as damaged. It then compares the standby disks with their points, and repairs them; see disk.Disk.Scrub.
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
 	return s.scrub(ctx, bytesPerSecond, false)

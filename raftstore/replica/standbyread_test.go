@@ -218,8 +218,46 @@ func TestStandbyDiskDoesNotHideDamage(t *testing.T) {
 	if err := q.ReadStored(c.v.id, make([]byte, len(c.v.content)), 0); !errors.As(err, new(*target.MediumError)) {
 		t.Errorf("reading the store: %v, want a medium error", err)
 	}
-	if r, err := c.ScrubLocal(t.Context(), 0); err != nil || len(r.Damages) == 0 {
-		t.Errorf("the scrub found no damage: %+v, %v", r, err)
+	if r, err := c.ScrubLocal(t.Context(), 0); err != nil || len(r.Damages) > 0 || r.Repaired == 0 {
+		t.Errorf("the scrub did not repair the store from the disk: %+v, %v", r, err)
+	}
+	if err := q.ReadStored(c.v.id, make([]byte, len(c.v.content)), 0); err != nil {
+		t.Errorf("reading the repaired store: %v", err)
+	}
+}
+
+// A detached disk stands in for a damaged frame, except for the block that its machine has changed. Only that block is lost.
+func TestRepairFromDetachedDisk(t *testing.T) {
+	c := newStandbyCase(t)
+	c.detachAll(t)
+	packs, err := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*"))
+	q, openErr := c.Point(c.first.point)
+	if err := errors.Join(err, openErr); err != nil || len(packs) == 0 {
+		t.Fatalf("store packs %v: %v", packs, err)
+	}
+	damage(t, vfs.Default, packs[0], 1000)
+	c.check(c.first)
+	var bad *target.MediumError
+	if err := q.ReadStored(c.v.id, make([]byte, len(c.v.content)), 0); !errors.As(err, &bad) {
+		t.Fatalf("reading the store: %v, want a medium error", err)
+	}
+	changed, theirs := target.Range{Off: bad.Off + leaf.BlockSize, Len: leaf.BlockSize}, bytes.Clone(c.v.content)
+	theirs[changed.Off]++
+	if err := os.WriteFile(c.spec.Place, theirs, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := q.ReadAt(c.v.id, make([]byte, 512), changed.Off); err == nil {
+		t.Error("the machine's write was returned as content of the point")
+	}
+	r, err := c.ScrubLocal(t.Context(), 0)
+	if err != nil || len(r.Damages) != 1 || r.Damages[0].Off != changed.Off || r.Damages[0].Len != changed.Len {
+		t.Errorf("scrub: %+v, %v; want only %v", r, err, changed)
+	}
+	if lost, err := q.Lost(c.v.id, []target.Range{{Len: 1 << 30}}, 10); err != nil || !slices.Equal(lost, []target.Range{changed}) {
+		t.Errorf("lost ranges %v, %v; want %v", lost, err, changed)
+	}
+	if got, err := os.ReadFile(c.spec.Place); err != nil || !bytes.Equal(got, theirs) {
+		t.Errorf("the machine's disk was changed: %v", err)
 	}
 }
 

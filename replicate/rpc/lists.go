@@ -19,6 +19,9 @@ const (
 	listedClasses = 16
 )
 
+// StatusLostMax is the number of lost ranges that the status of a group lists.
+const StatusLostMax = 16
+
 // listLimits holds the maximum length of each list in a reply. The comment above each section says how the producer stays
 // within the limit. The server refuses to send a reply that exceeds it.
 var listLimits = map[string]int{
@@ -73,6 +76,9 @@ var cutLimits = map[string]int{
 	"RuleReply.drops":               1 << 14,
 	"GroupReport.gaps":              1 << 10,
 	"GroupReport.damaged":           1 << 10,
+	"GroupReport.lost":              StatusLostMax,
+	"GroupStatus.lost":              StatusLostMax,
+	"PointExtentsReply.lost":        1 << 10,
 	"NodeStatus.shortfalls":         1 << 4,
 	"NodeScrub.damages":             1 << 12,
 	"MendReply.damages":             1 << 12,

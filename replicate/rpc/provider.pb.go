@@ -1793,6 +1793,7 @@ type PointExtentsRequest struct {
 	// Maximum number of extents in the reply. The default (for 0) and the upper bound are 524288. If there would be more, the last extent
 	// covers the rest of the range and is reported as data.
 	Limit         uint32 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	Lost          bool   `protobuf:"varint,6,opt,name=lost,proto3" json:"lost,omitempty"` // also list the volume's lost ranges
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1862,9 +1863,17 @@ func (x *PointExtentsRequest) GetLimit() uint32 {
 	return 0
 }
 
+func (x *PointExtentsRequest) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
 type PointExtentsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Extents       []*Extent              `protobuf:"bytes,1,rep,name=extents,proto3" json:"extents,omitempty"` // together they cover the requested range
+	Lost          []*Extent              `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`       // ranges of the whole volume that are known to have no good copy, in address order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1902,6 +1911,13 @@ func (*PointExtentsReply) Descriptor() ([]byte, []int) {
 func (x *PointExtentsReply) GetExtents() []*Extent {
 	if x != nil {
 		return x.Extents
+	}
+	return nil
+}
+
+func (x *PointExtentsReply) GetLost() []*Extent {
+	if x != nil {
+		return x.Lost
 	}
 	return nil
 }
@@ -2908,6 +2924,7 @@ type DisksRequest struct {
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Since         uint64                 `protobuf:"fixed64,2,opt,name=since,proto3" json:"since,omitempty"` // since and watch work as in StatusRequest
 	Watch         bool                   `protobuf:"varint,3,opt,name=watch,proto3" json:"watch,omitempty"`
+	Inspect       *Disk                  `protobuf:"bytes,4,opt,name=inspect,proto3" json:"inspect,omitempty"` // a disk that the caller is about to add; the reply then has only the field place
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2963,18 +2980,103 @@ func (x *DisksRequest) GetWatch() bool {
 	return false
 }
 
+func (x *DisksRequest) GetInspect() *Disk {
+	if x != nil {
+		return x.Inspect
+	}
+	return nil
+}
+
+// Place describes the file, device or export of a disk that has not been added. Nodes before release 0.4.0 do not send it.
+type Place struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Use           uint32                 `protobuf:"varint,1,opt,name=use,proto3" json:"use,omitempty"`             // disk.Use
+	Allocated     int64                  `protobuf:"varint,2,opt,name=allocated,proto3" json:"allocated,omitempty"` // bytes that the file already occupies
+	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`           // bytes of its file system; 0: unknown, or it is not a file
+	Free          int64                  `protobuf:"varint,4,opt,name=free,proto3" json:"free,omitempty"`
+	Error         string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"` // why the place could not be inspected
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Place) Reset() {
+	*x = Place{}
+	mi := &file_provider_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Place) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Place) ProtoMessage() {}
+
+func (x *Place) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Place.ProtoReflect.Descriptor instead.
+func (*Place) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Place) GetUse() uint32 {
+	if x != nil {
+		return x.Use
+	}
+	return 0
+}
+
+func (x *Place) GetAllocated() int64 {
+	if x != nil {
+		return x.Allocated
+	}
+	return 0
+}
+
+func (x *Place) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *Place) GetFree() int64 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *Place) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 type DisksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Disks         []*DiskStatus          `protobuf:"bytes,1,rep,name=disks,proto3" json:"disks,omitempty"`
 	Edition       uint64                 `protobuf:"fixed64,2,opt,name=edition,proto3" json:"edition,omitempty"` // edition and changes work as in StatusReply
 	Changes       bool                   `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`
+	Place         *Place                 `protobuf:"bytes,4,opt,name=place,proto3" json:"place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2986,7 +3088,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2999,7 +3101,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -3023,6 +3125,13 @@ func (x *DisksReply) GetChanges() bool {
 	return false
 }
 
+func (x *DisksReply) GetPlace() *Place {
+	if x != nil {
+		return x.Place
+	}
+	return nil
+}
+
 type VerifyDiskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3033,7 +3142,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3045,7 +3154,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3058,7 +3167,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -3089,7 +3198,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3101,7 +3210,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3114,7 +3223,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -3182,7 +3291,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3303,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3316,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -3331,7 +3440,7 @@ type Shortfall struct {
 
 func (x *Shortfall) Reset() {
 	*x = Shortfall{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3452,7 @@ func (x *Shortfall) String() string {
 func (*Shortfall) ProtoMessage() {}
 
 func (x *Shortfall) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3465,7 @@ func (x *Shortfall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
 func (*Shortfall) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Shortfall) GetGroup() []byte {
@@ -3423,7 +3532,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3435,7 +3544,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3448,7 +3557,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3515,13 +3624,14 @@ type GroupStatus struct {
 	HeadTime      int64                  `protobuf:"varint,51,opt,name=head_time,json=headTime,proto3" json:"head_time,omitempty"` // Unix nanoseconds; 0: there is no head
 	Stuck         *Stuck                 `protobuf:"bytes,70,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	UnverifiedMs  int64                  `protobuf:"varint,71,opt,name=unverified_ms,json=unverifiedMs,proto3" json:"unverified_ms,omitempty"` // how long the oldest point that no replica has verified has waited; 0: less than 10 s
+	Lost          []*LostRange           `protobuf:"bytes,72,rep,name=lost,proto3" json:"lost,omitempty"`                                      // the first lost ranges of the newest verified point
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3533,7 +3643,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3546,7 +3656,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3689,6 +3799,74 @@ func (x *GroupStatus) GetUnverifiedMs() int64 {
 	return 0
 }
 
+func (x *GroupStatus) GetLost() []*LostRange {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+// LostRange is a range of a volume that has poison, or damage that a scrub could not repair.
+type LostRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        []byte                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length        int64                  `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostRange) Reset() {
+	*x = LostRange{}
+	mi := &file_provider_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostRange) ProtoMessage() {}
+
+func (x *LostRange) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostRange.ProtoReflect.Descriptor instead.
+func (*LostRange) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *LostRange) GetVolume() []byte {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *LostRange) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *LostRange) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
 type Contact struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                     // unknown, heard, stopped, silent, moved or revoked
@@ -3701,7 +3879,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3891,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3904,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Contact) GetState() string {
@@ -3772,7 +3950,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +3962,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +3975,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -3857,7 +4035,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +4047,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +4060,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -3949,7 +4127,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4139,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4152,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -4030,7 +4208,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4220,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4233,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4096,7 +4274,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4286,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4299,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4199,7 +4377,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4389,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4402,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4264,7 +4442,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4454,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4467,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4309,7 +4487,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4321,7 +4499,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4512,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -4359,7 +4537,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4549,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4562,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -4397,7 +4575,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4409,7 +4587,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4422,7 +4600,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4442,7 +4620,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4632,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4645,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{61}
+	return file_provider_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4631,15 +4809,17 @@ const file_provider_proto_rawDesc = "" +
 	"\x06Extent\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\x03R\x06length\x12\x12\n" +
-	"\x04kind\x18\x03 \x01(\rR\x04kind\"\x99\x01\n" +
+	"\x04kind\x18\x03 \x01(\rR\x04kind\"\xad\x01\n" +
 	"\x13PointExtentsRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x04 \x01(\x03R\x06length\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\">\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\x12\x12\n" +
+	"\x04lost\x18\x06 \x01(\bR\x04lost\"c\n" +
 	"\x11PointExtentsReply\x12)\n" +
-	"\aextents\x18\x01 \x03(\v2\x0f.weir.v1.ExtentR\aextents\"\xa9\x01\n" +
+	"\aextents\x18\x01 \x03(\v2\x0f.weir.v1.ExtentR\aextents\x12#\n" +
+	"\x04lost\x18\x02 \x03(\v2\x0f.weir.v1.ExtentR\x04lost\"\xa9\x01\n" +
 	"\rLeavesRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x14\n" +
@@ -4717,16 +4897,24 @@ const file_provider_proto_rawDesc = "" +
 	"\x03was\x18\x02 \x01(\v2\r.weir.v1.DiskR\x03was\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\"'\n" +
 	"\x0fRemoveDiskReply\x12\x14\n" +
-	"\x05still\x18\x01 \x01(\tR\x05still\"P\n" +
+	"\x05still\x18\x01 \x01(\tR\x05still\"y\n" +
 	"\fDisksRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x06R\x05since\x12\x14\n" +
-	"\x05watch\x18\x03 \x01(\bR\x05watch\"k\n" +
+	"\x05watch\x18\x03 \x01(\bR\x05watch\x12'\n" +
+	"\ainspect\x18\x04 \x01(\v2\r.weir.v1.DiskR\ainspect\"u\n" +
+	"\x05Place\x12\x10\n" +
+	"\x03use\x18\x01 \x01(\rR\x03use\x12\x1c\n" +
+	"\tallocated\x18\x02 \x01(\x03R\tallocated\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
+	"\x04free\x18\x04 \x01(\x03R\x04free\x12\x14\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\x91\x01\n" +
 	"\n" +
 	"DisksReply\x12)\n" +
 	"\x05disks\x18\x01 \x03(\v2\x13.weir.v1.DiskStatusR\x05disks\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\x06R\aedition\x12\x18\n" +
-	"\achanges\x18\x03 \x01(\bR\achanges\"F\n" +
+	"\achanges\x18\x03 \x01(\bR\achanges\x12$\n" +
+	"\x05place\x18\x04 \x01(\v2\x0e.weir.v1.PlaceR\x05place\"F\n" +
 	"\x11VerifyDiskRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12!\n" +
 	"\funless_known\x18\x02 \x01(\bR\vunlessKnown\"\xe6\x01\n" +
@@ -4777,7 +4965,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x06growth\x18\x04 \x01(\x04R\x06growth\x12\x1f\n" +
 	"\vold_default\x18\x05 \x01(\bR\n" +
 	"oldDefault\x12\x18\n" +
-	"\aadopted\x18\x06 \x01(\bR\aadopted\"\x8b\x05\n" +
+	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xb3\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -4801,7 +4989,12 @@ const file_provider_proto_rawDesc = "" +
 	"\acontact\x182 \x01(\v2\x10.weir.v1.ContactR\acontact\x12\x1b\n" +
 	"\thead_time\x183 \x01(\x03R\bheadTime\x12$\n" +
 	"\x05stuck\x18F \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12#\n" +
-	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\"\x9b\x01\n" +
+	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\x12&\n" +
+	"\x04lost\x18H \x03(\v2\x12.weir.v1.LostRangeR\x04lost\"S\n" +
+	"\tLostRange\x12\x16\n" +
+	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06length\x18\x03 \x01(\x03R\x06length\"\x9b\x01\n" +
 	"\aContact\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
 	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x1a\n" +
@@ -4899,7 +5092,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),               // 0: weir.v1.Point
 	(*PackRef)(nil),             // 1: weir.v1.PackRef
@@ -4944,25 +5137,27 @@ var file_provider_proto_goTypes = []any{
 	(*RemoveDiskRequest)(nil),   // 40: weir.v1.RemoveDiskRequest
 	(*RemoveDiskReply)(nil),     // 41: weir.v1.RemoveDiskReply
 	(*DisksRequest)(nil),        // 42: weir.v1.DisksRequest
-	(*DisksReply)(nil),          // 43: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),   // 44: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),     // 45: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),          // 46: weir.v1.NodeStatus
-	(*Shortfall)(nil),           // 47: weir.v1.Shortfall
-	(*Kept)(nil),                // 48: weir.v1.Kept
-	(*GroupStatus)(nil),         // 49: weir.v1.GroupStatus
-	(*Contact)(nil),             // 50: weir.v1.Contact
-	(*StatusRequest)(nil),       // 51: weir.v1.StatusRequest
-	(*GatewayReport)(nil),       // 52: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),         // 53: weir.v1.GroupPolicy
-	(*GroupLag)(nil),            // 54: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 55: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 56: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 57: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 58: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 59: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 60: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 61: weir.v1.FetchPackRequest
+	(*Place)(nil),               // 43: weir.v1.Place
+	(*DisksReply)(nil),          // 44: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),   // 45: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),     // 46: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),          // 47: weir.v1.NodeStatus
+	(*Shortfall)(nil),           // 48: weir.v1.Shortfall
+	(*Kept)(nil),                // 49: weir.v1.Kept
+	(*GroupStatus)(nil),         // 50: weir.v1.GroupStatus
+	(*LostRange)(nil),           // 51: weir.v1.LostRange
+	(*Contact)(nil),             // 52: weir.v1.Contact
+	(*StatusRequest)(nil),       // 53: weir.v1.StatusRequest
+	(*GatewayReport)(nil),       // 54: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),         // 55: weir.v1.GroupPolicy
+	(*GroupLag)(nil),            // 56: weir.v1.GroupLag
+	(*StatusReply)(nil),         // 57: weir.v1.StatusReply
+	(*JoinRequest)(nil),         // 58: weir.v1.JoinRequest
+	(*JoinReply)(nil),           // 59: weir.v1.JoinReply
+	(*RemoveRequest)(nil),       // 60: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),         // 61: weir.v1.RemoveReply
+	(*PutPackReply)(nil),        // 62: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),    // 63: weir.v1.FetchPackRequest
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -4988,83 +5183,87 @@ var file_provider_proto_depIdxs = []int32{
 	0,  // 20: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
 	0,  // 21: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
 	25, // 22: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
-	0,  // 23: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
-	0,  // 24: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
-	0,  // 25: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
-	0,  // 26: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
-	0,  // 27: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	33, // 28: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
-	3,  // 29: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	34, // 30: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
-	0,  // 31: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	36, // 32: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
-	0,  // 33: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	25, // 34: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	25, // 35: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
-	36, // 36: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	36, // 37: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	36, // 38: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	37, // 39: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	0,  // 40: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	25, // 41: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	47, // 42: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	0,  // 43: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 44: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 45: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	48, // 46: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	50, // 47: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	7,  // 48: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	53, // 49: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	52, // 50: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	54, // 51: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	53, // 52: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	46, // 53: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	49, // 54: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 55: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 56: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 57: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 58: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	15, // 59: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 60: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 61: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	21, // 62: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	23, // 63: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	26, // 64: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	28, // 65: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	30, // 66: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	32, // 67: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	38, // 68: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	40, // 69: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	42, // 70: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	44, // 71: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	51, // 72: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	56, // 73: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	58, // 74: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 75: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 76: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 77: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 78: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	16, // 79: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 80: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 81: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	22, // 82: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	24, // 83: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	27, // 84: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	29, // 85: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	31, // 86: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	35, // 87: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	39, // 88: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	41, // 89: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	43, // 90: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	45, // 91: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	55, // 92: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	57, // 93: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	59, // 94: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	75, // [75:95] is the sub-list for method output_type
-	55, // [55:75] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	25, // 23: weir.v1.PointExtentsReply.lost:type_name -> weir.v1.Extent
+	0,  // 24: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
+	0,  // 25: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
+	0,  // 26: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
+	0,  // 27: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
+	0,  // 28: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
+	33, // 29: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	3,  // 30: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
+	34, // 31: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	0,  // 32: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
+	36, // 33: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	0,  // 34: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
+	25, // 35: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	25, // 36: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
+	36, // 37: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	36, // 38: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	36, // 39: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	36, // 40: weir.v1.DisksRequest.inspect:type_name -> weir.v1.Disk
+	37, // 41: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	43, // 42: weir.v1.DisksReply.place:type_name -> weir.v1.Place
+	0,  // 43: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
+	25, // 44: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	48, // 45: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	0,  // 46: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 47: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 48: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	49, // 49: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	52, // 50: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	7,  // 51: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	51, // 52: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	55, // 53: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	54, // 54: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	56, // 55: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	55, // 56: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	47, // 57: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	50, // 58: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	4,  // 59: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 60: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 61: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 62: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	15, // 63: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 64: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 65: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	21, // 66: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	23, // 67: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	26, // 68: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	28, // 69: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	30, // 70: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	32, // 71: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	38, // 72: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	40, // 73: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	42, // 74: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	45, // 75: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	53, // 76: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	58, // 77: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	60, // 78: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 79: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 80: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 81: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 82: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	16, // 83: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 84: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 85: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	22, // 86: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	24, // 87: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	27, // 88: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	29, // 89: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	31, // 90: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	35, // 91: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	39, // 92: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	41, // 93: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	44, // 94: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	46, // 95: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	57, // 96: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	59, // 97: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	61, // 98: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	79, // [79:99] is the sub-list for method output_type
+	59, // [59:79] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5072,14 +5271,14 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
-	file_provider_proto_msgTypes[50].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -96,7 +96,7 @@ func (c *Client) FaultHealth(kinds ...string) api.Health {
 
 // Health returns the health of the provider cluster and the standby disks.
 func (c *Client) Health() api.Health {
-	_, disks, _ := c.Latest()
+	st, disks, _ := c.Latest()
 	if o := c.Outage(); o != nil {
 		return OutageHealth(o)
 	}
@@ -106,7 +106,10 @@ func (c *Client) Health() api.Health {
 	if h := DiskHealth(disks); h.State != api.HealthOK {
 		return h
 	}
-	return c.FaultHealth(api.FaultNodeFull, api.FaultBucket, api.FaultNodeLacks)
+	if h := c.FaultHealth(api.FaultNodeFull, api.FaultBucket, api.FaultNodeLacks); h.State != api.HealthOK {
+		return h
+	}
+	return describe.LostHealth(st.GetGroups())
 }
 
 // DiskHealth returns degraded health for the first disk that has failed or is in conflict, or else for one that has lost blocks.

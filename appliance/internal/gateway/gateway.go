@@ -96,9 +96,14 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	groups, errs := make([]*group.Group, len(entries)), make([]error, len(entries))
 	daemon.InParallel(len(entries), func(i int) {
 		entry := entries[i]
-		if errs[i] = restore.RestoreIfDecided(ctx, entry.Home, entry.Report); errs[i] == nil {
-			groups[i], errs[i] = group.Recover(entry.Home, entry.Current().Opened)
+		lost, err := restore.RestoreIfDecided(ctx, entry.Home, entry.Report)
+		if err == nil {
+			groups[i], err = group.Recover(entry.Home, entry.Current().Opened)
 		}
+		if err == nil {
+			restore.ReportLost(groups[i], lost)
+		}
+		errs[i] = err
 	})
 	gw.recoverMoves(groups)
 	gw.makeConfiguredVolumes(groups, errs)

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -84,8 +85,12 @@ func (a *diskAdder) run(ctx context.Context) {
 		err := daemon.CheckDisk(&d, a.g.Proc.Role == api.RoleAll)
 		if err == nil {
 			try, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
-			_, err = a.g.AddDisk(try, d)
+			_, err = a.g.AddDisk(try, d, disk.Occupied)
 			cancel()
+		}
+		if errors.Is(err, ErrDiskRefused) {
+			a.g.Event("warning", "disk.left_out", err.Error())
+			err = nil
 		}
 		if a.note(d, err) {
 			continue
@@ -165,7 +170,9 @@ func (a *diskAdder) lastError() error {
 }
 
 // AddDisk adds a standby disk to a volume, unless it already exists, and returns the disk's ID.
-func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
+//
+// It returns ErrDiskRefused if the use of the place is above accept. Only an operator who names the disk may accept disk.Written.
+func (g *Group) AddDisk(ctx context.Context, d config.Disk, accept disk.Use) (string, error) {
 	v, err := g.Volume(d.Volume)
 	if err != nil {
 		return "", err
@@ -185,7 +192,13 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 	q := &rpc.AddDiskRequest{Disk: &rpc.Disk{
 		Group: group.UUID[:], Volume: volume.UUID[:], VolumeName: v.Name(), Node: d.Node, Kind: d.Kind, Place: d.Place, Policy: d.Policy,
 	}}
-	added, err := calls.AddDisk(ctx, q)
+	add := func() (*rpc.AddDiskReply, error) {
+		if err := g.checkPlace(ctx, v, q.GetDisk(), accept); err != nil {
+			return nil, err
+		}
+		return calls.AddDisk(ctx, q)
+	}
+	added, err := add()
 	if errors.Is(err, rpc.ErrUnknown) && g.Path.Ledger().Committed.IsZero() {
 		// The cluster learns of a group with its first term.
 		end, sealErr := g.Path.Seal(ctx, "")
@@ -195,7 +208,10 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk) (string, error) {
 		if _, err := g.AwaitCommit(ctx, end, func(api.Progress) {}); err != nil {
 			return "", err
 		}
-		added, err = calls.AddDisk(ctx, q)
+		added, err = add()
+	}
+	if errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrUnavailable) {
+		return "", err
 	}
 	if err != nil {
 		return "", apierr.FromCluster(err)

@@ -12,8 +12,10 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
 )
 
 // standbyRetry is the time between two attempts to add a standby disk.
@@ -25,12 +27,38 @@ func (m *machine) setStandby(in api.ProtectionStandby) error {
 		return api.At("directory", api.Advise(fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, in.Directory),
 			"give the whole path, as the provider node sees it"))
 	}
+	if err := m.checkStandby(in); err != nil {
+		return api.At("directory", err)
+	}
 	m.changing.Lock()
 	defer m.changing.Unlock()
 	if err := m.checkActive(); err != nil {
 		return err
 	}
 	return m.change(func(r *record) { r.Standby, r.HadStandby = &in, nil })
+}
+
+// checkStandby refuses a directory in which the file of a present volume may be the disk of a machine. addStandbyDisks checks again,
+// and reports all other obstacles.
+func (m *machine) checkStandby(in api.ProtectionStandby) error {
+	if m.g.Shipper == nil || m.g.Cluster.Outage().Unreached() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(m.life, cluster.CallTimeout)
+	defer cancel()
+	for _, v := range m.g.Path.Volumes() {
+		if have, err := m.g.DisksOf(ctx, v.ID()); err != nil || len(have) > 0 {
+			continue
+		}
+		if err := m.g.CheckDiskPlace(ctx, v, standbyPath(in, v), in.Node); errors.Is(err, group.ErrDiskRefused) {
+			return err
+		}
+	}
+	return nil
+}
+
+func standbyPath(s api.ProtectionStandby, v *intercept.Volume) string {
+	return filepath.Join(s.Directory, v.Name()+".raw")
 }
 
 // addStandbyDisks gives each volume a standby disk once, so that a disk that an operator or a failover has detached stays detached.
@@ -77,7 +105,7 @@ func (m *machine) addMissingDisks() error {
 		if r.Standby == nil || slices.Contains(r.HadStandby, v.ID().UUID) || m.ended(r) != "" || m.g.Diverged.Get() != nil || m.g.Shipper == nil {
 			continue
 		}
-		d := config.Disk{Volume: v.Name(), Kind: "raw", Place: filepath.Join(r.Standby.Directory, v.Name()+".raw"), Node: r.Standby.Node}
+		d := config.Disk{Volume: v.Name(), Kind: "raw", Place: standbyPath(*r.Standby, v), Node: r.Standby.Node}
 		if err := m.addDisk(v, d); err != nil {
 			errs = append(errs, fmt.Errorf("the standby disk %s of volume %s could not be added: %w", d.Place, v.Name(), err))
 		}
@@ -85,7 +113,7 @@ func (m *machine) addMissingDisks() error {
 	return errors.Join(errs...)
 }
 
-// addDisk adds d, unless v already has a standby disk.
+// addDisk adds d, unless v already has a standby disk. A refused disk counts as handled, so that it is not taken later.
 func (m *machine) addDisk(v *intercept.Volume, d config.Disk) error {
 	ctx, cancel := context.WithTimeout(m.life, cluster.AddDiskTimeout)
 	defer cancel()
@@ -96,14 +124,18 @@ func (m *machine) addDisk(v *intercept.Volume, d config.Disk) error {
 		if other := m.g.Shared.Owner.VolumeAt(d); other != "" {
 			return fmt.Errorf("the file is volume %s", other)
 		}
-		id, err := m.g.AddDisk(ctx, d)
+		id, err := m.g.AddDisk(ctx, d, disk.Unused)
 		if err == nil {
 			err = m.g.Cluster.AwaitDiskOpened(ctx, id, m.g.Path.ID())
 		}
-		if err != nil {
+		switch {
+		case errors.Is(err, group.ErrDiskRefused):
+			m.g.Event("warning", "disk.left_out", fmt.Sprintf("volume %s gets no standby disk: %v", d.Volume, err))
+		case err != nil:
 			return err
+		default:
+			m.g.Event("info", "disk.added", fmt.Sprintf("standby disk %s was added to volume %s", d.Place, d.Volume))
 		}
-		m.g.Event("info", "disk.added", fmt.Sprintf("standby disk %s was added to volume %s", d.Place, d.Volume))
 	}
 	return m.change(func(r *record) { r.HadStandby = slices.Concat(r.HadStandby, []ident.UUID{v.ID().UUID}) })
 }

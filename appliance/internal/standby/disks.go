@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -84,7 +85,7 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.AddDiskTimeout)
 	defer cancel()
-	added, err := g.AddDisk(ctx, d)
+	added, err := g.AddDisk(ctx, d, disk.Written)
 	if err == nil {
 		err = s.cluster.AwaitDiskOpened(ctx, added, g.Path.ID())
 	}

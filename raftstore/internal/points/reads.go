@@ -43,12 +43,15 @@ type ReadService struct {
 	copies  Copies
 	remote  *store.RemoteReplicas
 	reports *members.Reports
+	damages func() []*rpc.Damage // the ranges that the node's last scrub could not repair
 	log     *slog.Logger
 }
 
 // NewReadService returns a new ReadService.
-func NewReadService(raft *consensus.Server, copies Copies, remote *store.RemoteReplicas, reports *members.Reports, log *slog.Logger) *ReadService {
-	return &ReadService{raft: raft, copies: copies, remote: remote, reports: reports, log: log}
+func NewReadService(raft *consensus.Server, copies Copies, remote *store.RemoteReplicas, reports *members.Reports,
+	damages func() []*rpc.Damage, log *slog.Logger,
+) *ReadService {
+	return &ReadService{raft: raft, copies: copies, remote: remote, reports: reports, damages: damages, log: log}
 }
 
 // ReadPoint implements rpc.ProviderServer.
@@ -80,7 +83,11 @@ func (s *ReadService) PointExtents(ctx context.Context, r *rpc.PointExtentsReque
 	}
 	return serveAt(ctx, s, r.GetPoint(), func(rd store.PointReader) (*rpc.PointExtentsReply, error) {
 		l, err := extentsOf(rd, v, r.GetOffset(), r.GetLength(), int(r.GetLimit()))
-		return &rpc.PointExtentsReply{Extents: convert.FromExtents(l)}, err
+		reply := &rpc.PointExtentsReply{Extents: convert.FromExtents(l)}
+		if err == nil && r.GetLost() {
+			reply.Lost, err = s.lostRanges(ctx, rd, r.GetPoint(), v)
+		}
+		return reply, err
 	}, func(ctx context.Context, c rpc.ProviderClient) (*rpc.PointExtentsReply, error) {
 		return c.PointExtents(ctx, r)
 	})

@@ -39,14 +39,15 @@ type DiskService struct {
 	raft   *consensus.Server
 	peers  *port.Peers
 	copies Copies
+	places Places
 	log    *slog.Logger
 
 	editions watch.Versions[*rpc.DiskStatus]
 }
 
 // New returns a new DiskService.
-func New(raft *consensus.Server, levels *members.Levels, peers *port.Peers, copies Copies, log *slog.Logger) *DiskService {
-	return &DiskService{raft: raft, levels: levels, peers: peers, copies: copies, log: log}
+func New(raft *consensus.Server, levels *members.Levels, peers *port.Peers, copies Copies, places Places, log *slog.Logger) *DiskService {
+	return &DiskService{raft: raft, levels: levels, peers: peers, copies: copies, places: places, log: log}
 }
 
 // AddDisk implements rpc.ProviderServer.
@@ -74,6 +75,9 @@ func (s *DiskService) AddDisk(ctx context.Context, r *rpc.AddDiskRequest) (*rpc.
 // Disks implements rpc.ProviderServer. It takes the list of disks from the State and asks their nodes for their status. A
 // forwarded call returns only this node's disks. While there is no leader, it uses the list that this node knows.
 func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.DisksReply, error) {
+	if r.GetInspect() != nil {
+		return s.inspect(ctx, r)
+	}
 	var group ident.GroupID
 	if len(r.GetGroup()) > 0 {
 		var err error

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -46,6 +47,7 @@ type Reporter struct {
 	log      *slog.Logger
 	orphans  *orphanTracker
 	opt      ReporterOptions
+	lost     atomic.Pointer[map[ident.GroupID]lostRanges] // from WatchLost; never modified
 }
 
 // NewReporter returns a Reporter. st must be open before the first report.
@@ -75,6 +77,7 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	damaged := damagedEnds(rp.opt.Damages())
 	for _, g := range rp.store.LocalGroups() {
 		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g), Damaged: damaged[g]}
+		m.Lost = rp.lostOf(g).encoded
 		addLack(m, rp.store.Copies.MissingPoints(g))
 		r.Groups = append(r.Groups, m)
 	}

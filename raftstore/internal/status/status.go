@@ -96,6 +96,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	for _, g := range groups {
 		of := readability(g.id, g.status.GetReplicas())
 		g.status.Stuck, g.status.UnverifiedMs = of.Stuck(), of.Unverified().Milliseconds()
+		g.status.Lost = of.LostRanges()
 	}
 	if q.GetWatch() {
 		groups, r.Edition, r.Changes = s.editions.Next(who, q.GetSince(), groups, describedGroup.content)

@@ -8,11 +8,14 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
@@ -95,15 +98,7 @@ func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks Reb
 // openDisk opens a standby disk, unless this machine uses its path for something else or does not allow it. Gateways choose
 // the path, and know nothing about this machine.
 func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.Backing, created bool, err error) {
-	if s.opt.DiskPlace != nil && st.Kind != disk.NBD {
-		if err := s.opt.DiskPlace(st.Place); err != nil {
-			return nil, false, fmt.Errorf("%w: %w", disk.ErrSpec, err)
-		}
-	}
-	if err := s.opt.DiskPlaces.Allow(st); err != nil {
-		return nil, false, err
-	}
-	if err := s.Claims.Check(st); err != nil {
+	if err := s.allowPlace(st); err != nil {
 		return nil, false, err
 	}
 	if b, created, err = disk.OpenBacking(ctx, st, isNew); err != nil {
@@ -114,6 +109,33 @@ func (s *Store) openDisk(ctx context.Context, st disk.Spec, isNew bool) (b disk.
 	}
 	disk.Pace(b, s.opt.Writeback)
 	return b, created, nil
+}
+
+func (s *Store) allowPlace(st disk.Spec) error {
+	if s.opt.DiskPlace != nil && st.Kind != disk.NBD {
+		if err := s.opt.DiskPlace(st.Place); err != nil {
+			return fmt.Errorf("%w: %w", disk.ErrSpec, err)
+		}
+	}
+	if err := s.opt.DiskPlaces.Allow(st); err != nil {
+		return err
+	}
+	return s.Claims.Check(st)
+}
+
+// InspectPlace describes the place of a disk that has not been added. It reveals nothing about a place that openDisk would refuse.
+func (s *Store) InspectPlace(st disk.Spec) *rpc.Place {
+	if s.allowPlace(st) != nil {
+		return nil
+	}
+	left, _ := replica.LeftDisk(s.folder.Path("replica"), st.Volume) // without the record, the sidecar decides
+	use, allocated := disk.Inspect(st, left)
+	place := &rpc.Place{Use: uint32(use), Allocated: allocated}
+	if st.Kind == disk.Raw {
+		space := reserve.Measure(st.Place)
+		place.Size, place.Free = space.Size, space.Free
+	}
+	return place
 }
 
 func (c localCopies) Point(p ident.Point) (PointReader, error) {
@@ -185,5 +207,7 @@ type PointReader interface {
 	Explain(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)
 	ExplainSince(ctx context.Context, v ident.VolumeID, since ident.Point, off, n int64, limit int) (replica.Explanation, error)
 	Content(ctx context.Context, v ident.VolumeID, off, n int64, limit int) (replica.Explanation, error)
+	Volumes() []chain.VolumeState
+	Lost(v ident.VolumeID, suspects []target.Range, limit int) ([]target.Range, error)
 	Device(v ident.VolumeID) (target.Device, error)
 }

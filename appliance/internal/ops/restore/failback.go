@@ -329,7 +329,8 @@ func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
 	g := f.g
 	file := g.Record.Get()
 	return replicate.RestoreOptions{
-		Group: f.from, Provider: g.Remote, Content: g.Remote, Changes: g.Remote, Near: old.ReadAt,
+		CheckSpace: spaceCheck(g.Home),
+		Group:      f.from, Provider: g.Remote, Content: g.Remote, Changes: g.Remote, Near: old.ReadAt,
 		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
 		Dir: g.Home.RestoringDir(), Intercept: g.Home.PathOptions(),
 		Report: func(_ string, done, total int64) {

@@ -18,9 +18,11 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -34,6 +36,7 @@ type restorer struct {
 	proc   *daemon.Process
 	report func(what string, p *api.Progress)
 	taken  bool // an attempt has taken the group from its gateway
+	lost   []replicate.LostBlocks
 }
 
 // takingRemote is a connection to the provider that records whether it has been granted a session.
@@ -49,8 +52,11 @@ func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionReques
 }
 
 // RestoreIfDecided carries out a restore that the record of a closed group asks for. It is called before the group is opened.
-func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) error {
-	return (&restorer{home: home, proc: home.Proc, report: report}).run(ctx)
+// The caller passes the lost blocks to ReportLost.
+func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) ([]replicate.LostBlocks, error) {
+	r := &restorer{home: home, proc: home.Proc, report: report}
+	err := r.run(ctx)
+	return r.lost, err
 }
 
 // run retries the restore until it succeeds, an operator cancels it, or ctx ends. After a permanent error the group stays as it was,
@@ -150,7 +156,7 @@ func isPermanent(err error) bool {
 		return true
 	}
 	for _, e := range []error{replicate.ErrEmpty, chain.ErrPartial, rpc.ErrForeign, rpc.ErrUnknown, rpc.ErrBadRequest, rpc.ErrDamaged,
-		intercept.ErrArgument, intercept.ErrRestored, intercept.ErrImage, intercept.ErrInUse, os.ErrPermission} {
+		intercept.ErrArgument, intercept.ErrRestored, intercept.ErrImage, intercept.ErrInUse, os.ErrPermission, target.ErrNoSpace} {
 		if errors.Is(err, e) {
 			return true
 		}
@@ -176,7 +182,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	opt := replicate.RestoreOptions{
 		Group: f.From, Provider: takingRemote{remote, &r.taken}, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
-		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks,
+		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks, CheckSpace: spaceCheck(r.home),
 		Report: func(step string, done, total int64) {
 			step = "restoring group " + r.home.Name + ": " + step
 			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
@@ -199,7 +205,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		if err != nil {
 			return "", err
 		}
-		done = filledText(filled)
+		done, r.lost = filledText(filled), filled.Lost
 	}
 	if err := r.putAside(); err != nil {
 		return "", err
@@ -211,6 +217,11 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		r.home.PurgeIfEmpty(ctx, b[len(b)-1].Group)
 	}
 	return done, nil
+}
+
+// spaceCheck returns the check that keeps a restore out of the reserve of the gateway's file system.
+func spaceCheck(home *group.Home) func(n int64) error {
+	return func(n int64) error { return reserve.Measure(home.RestoringDir()).Check("the restore", n) }
 }
 
 // prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which

@@ -58,7 +58,7 @@ func TestRestoreCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := mainHome(t, g.Proc.Config.Data) // the state that the next process finds
-	if err := RestoreIfDecided(t.Context(), next, nil); err != nil {
+	if _, err := RestoreIfDecided(t.Context(), next, nil); err != nil {
 		t.Fatal(err)
 	}
 	path, err := g.OpenPath()

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
@@ -115,8 +116,8 @@ type queuedRepair struct {
 	err     error  // why its fixes could not be collected
 }
 
-// queueRepair collects the fixes for a suspect that the point p contains. unreadable has the locations of its unreadable blocks.
-func (k *pass) queueRepair(x suspect, unreadable []index.Loc, d Damage, v *scrubVolume, p *index.Point) {
+// queueRepair collects the fixes for a suspect that the point p contains.
+func (k *pass) queueRepair(x suspect, unreadable []badBlock, d Damage, v *scrubVolume, p *index.Point) {
 	q := &k.repairs
 	var err error
 	if q.volume != v {
@@ -127,11 +128,10 @@ func (k *pass) queueRepair(x suspect, unreadable []index.Loc, d Damage, v *scrub
 		}
 		q.volume = v
 	}
-	if slices.ContainsFunc(unreadable, func(at index.Loc) bool { return !q.batch.has(x.Slot, at) }) {
+	if slices.ContainsFunc(unreadable, func(b badBlock) bool { return !q.batch.has(x.Slot, b.at) }) {
 		var content []byte
-		if content, err = k.fetch(x, v, p); err == nil {
-			err = k.collect(q.batch, x.Slot, x.first, content)
-		}
+		content, err = k.fetch(x, v, p)
+		err = cmp.Or(k.collect(q.batch, x.Slot, x.first, content), err)
 	}
 	if q.waiting = append(q.waiting, queuedRepair{x, d, err}); q.batch.full() || len(q.waiting) == queuedMax {
 		k.finishRepairs()
@@ -148,10 +148,25 @@ func (k *pass) finishRepairs() {
 	k.report.Repaired += n
 	for _, r := range q.waiting {
 		if left, err := k.unreadable(r.suspect); err != nil || len(left) > 0 {
-			mismatch := fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, r.damage.Len, r.damage.Off)
-			k.addUnrepaired(r.damage, cmp.Or(r.err, storeErr, err, mismatch))
+			for _, d := range r.damage.only(left) {
+				k.addUnrepaired(d, cmp.Or(r.err, storeErr, err, errNoCopy))
+			}
 		}
 	}
+}
+
+var errNoCopy = errors.New("no other replica and no standby disk has the content")
+
+// only narrows d to the given blocks, if there are any.
+func (d Damage) only(blocks []badBlock) (parts []Damage) {
+	if len(blocks) == 0 {
+		return []Damage{d}
+	}
+	for _, b := range blocks {
+		d.Off, d.Len = b.off, leaf.BlockSize
+		parts = append(parts, d)
+	}
+	return parts
 }
 
 func (k *pass) addUnrepaired(d Damage, why error) {
@@ -162,28 +177,42 @@ func (k *pass) addUnrepaired(d Damage, why error) {
 // repairTimeout limits the time for reading one range from a peer.
 const repairTimeout = time.Minute
 
-// fetch reads the suspect's blocks from the cache, or from a peer at the point p.
+// fetch returns the suspect's blocks at the point p, as far as any source has them. The error says why some are missing.
 func (k *pass) fetch(x suspect, v *scrubVolume, p *index.Point) ([]byte, error) {
-	off := int64(x.Slot)*index.SlotBytes + int64(x.first)*leaf.BlockSize
-	if cached := k.cached(x); cached != nil {
-		return cached, nil
-	}
-	if k.peer == nil {
-		return nil, errors.New("no other replica to repair from")
-	}
 	rec := p.Find(v.id)
 	if rec == nil {
 		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v.id)
 	}
-	n := min(int64(x.count)*leaf.BlockSize, rec.Size-off)
-	ctx, cancel := context.WithTimeout(k.ctx, repairTimeout)
-	defer cancel()
-	b, err := k.peer.ReadPoint(ctx, p.Point, v.id, off, int(n))
-	if err != nil {
+	first, blocks := x.Slot*index.SlotBlocks+uint64(x.first), make([]index.Block, x.count)
+	if err := k.s.View(rec, p.Number).Blocks(first, blocks); err != nil {
 		return nil, err
 	}
-	if int64(len(b)) != n {
-		return nil, fmt.Errorf("%w: peer sent %d bytes at %d, asked for %d", target.ErrOutOfRange, len(b), off, n)
+	why := errNoCopy
+	content, complete := k.s.Salvage(v.group, v.id, rec.Size, int64(first)*leaf.BlockSize, blocks, func(b []byte, off int64) bool {
+		if k.peer == nil {
+			return false
+		}
+		why = cmp.Or(k.readPeer(p.Point, v.id, b, off), fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, len(b), off))
+		return true
+	})
+	if complete {
+		return content, nil
 	}
-	return b, nil
+	return content, why
+}
+
+// readPeer fills b from the other replicas. If they have damage too, it reads the blocks that they still have.
+func (k *pass) readPeer(p ident.Point, v ident.VolumeID, b []byte, off int64) error {
+	ctx, cancel := context.WithTimeout(k.ctx, repairTimeout)
+	defer cancel()
+	got, err := k.peer.ReadPoint(ctx, p, v, off, len(b))
+	copy(b, got)
+	for at := 0; errors.Is(err, rpc.ErrDamaged) && at < len(b); at += leaf.BlockSize {
+		got, _ = k.peer.ReadPoint(ctx, p, v, off+int64(at), min(leaf.BlockSize, len(b)-at)) // err already reports the damage
+		copy(b[at:], got)
+	}
+	if errors.Is(err, store.ErrNoReplica) {
+		return errNoCopy
+	}
+	return err
 }

@@ -259,9 +259,15 @@ func (k *pass) add(d Damage) {
 	k.report.Damages = append(k.report.Damages, d)
 }
 
-// unreadable returns the locations of the suspect's blocks that are still in the index and still unreadable. Each block must be
+// badBlock is an unreadable block.
+type badBlock struct {
+	off int64 // in its volume
+	at  index.Loc
+}
+
+// unreadable returns the suspect's blocks that are still in the index and still unreadable. Each block must be
 // checked, because the repair of another entry may have covered only some of them.
-func (k *pass) unreadable(x suspect) (at []index.Loc, err error) {
+func (k *pass) unreadable(x suspect) (bad []badBlock, err error) {
 	r, err := k.s.Index.NewReader()
 	if err != nil {
 		return nil, err
@@ -272,7 +278,7 @@ func (k *pass) unreadable(x suspect) (at []index.Loc, err error) {
 		return nil, err
 	}
 	frames := map[storepack.Ref]error{} // each is read once
-	for _, b := range s[x.first : x.first+x.count] {
+	for i, b := range s[x.first : x.first+x.count] {
 		if b.IsZero() {
 			continue
 		}
@@ -280,10 +286,10 @@ func (k *pass) unreadable(x suspect) (at []index.Loc, err error) {
 			_, frames[b.Loc.Ref] = k.read(&b)
 		}
 		if frames[b.Loc.Ref] != nil {
-			at = append(at, b.Loc)
+			bad = append(bad, badBlock{int64(x.Slot)*index.SlotBytes + int64(x.first+i)*leaf.BlockSize, b.Loc})
 		}
 	}
-	return at, nil
+	return bad, nil
 }
 
 // scrubVolume describes the volume that has a given number in the index.
@@ -360,33 +366,4 @@ func (k *pass) readObjects() error {
 		k.bad[no] = err != nil
 	}
 	return nil
-}
-
-// cached returns the suspect's blocks from the node's caches of the bucket, or nil unless all of them are cached.
-func (k *pass) cached(x suspect) []byte {
-	r, err := k.s.Index.NewReader()
-	if err != nil {
-		return nil
-	}
-	var s index.Slot
-	number, err := r.Lookup(x.Volume, x.Slot, x.Number, &s)
-	if err = errors.Join(err, r.Close()); err != nil || number != x.Number {
-		return nil
-	}
-	out := make([]byte, x.count*leaf.BlockSize)
-	for i := range x.count {
-		b := &s[x.first+i]
-		if b.IsZero() {
-			continue
-		}
-		if !storepack.IsShared(b.Loc.Pack) {
-			return nil
-		}
-		data, err := k.s.BlockData(b)
-		if err != nil {
-			return nil
-		}
-		copy(out[i*leaf.BlockSize:], data)
-	}
-	return out
 }

@@ -25,8 +25,8 @@ func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 }
 
 func (v *volume) content(h *store.Point) *content {
-	rec := h.Find(v.f.d.Spec().Volume)
-	return &content{stored: h, view: v.f.s.View(rec, h.Number).ForManyCalls()}
+	spec := v.f.d.Spec()
+	return &content{stored: h, view: v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).ForManyCalls()}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {

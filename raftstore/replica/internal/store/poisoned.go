@@ -72,6 +72,7 @@ type EndRange struct{ First, Last ident.Seq }
 type poisonSpan struct {
 	volume ident.VolumeID
 	ends   EndRange
+	first  uint64 // the number of the first point
 	last   uint64 // the number of the last point, or stillPoisoned
 	blocks *roaring64.Bitmap
 }
@@ -171,11 +172,11 @@ func (p *Poisoned) Advance(point, previous *index.Point, v ident.VolumeID, added
 	spans := p.spans[point.Group]
 	for _, s := range spans {
 		if s.volume == v && s.last == stillPoisoned && previous != nil && s.blocks.Intersects(removed) {
-			spans = append(spans, &poisonSpan{v, EndRange{s.ends.First, previous.End}, previous.Number, roaring64.And(s.blocks, removed)})
+			spans = append(spans, &poisonSpan{v, EndRange{s.ends.First, previous.End}, s.first, previous.Number, roaring64.And(s.blocks, removed)})
 			s.blocks.AndNot(removed)
 		}
 	}
-	spans = append(spans, &poisonSpan{v, EndRange{point.End, stillPoisoned}, stillPoisoned, added})
+	spans = append(spans, &poisonSpan{v, EndRange{point.End, stillPoisoned}, point.Number, stillPoisoned, added})
 	p.spans[point.Group] = slices.DeleteFunc(spans, func(s *poisonSpan) bool { return s.blocks.IsEmpty() })
 }
 
@@ -193,12 +194,21 @@ func (p *Poisoned) Ends(g ident.GroupID) (ends []EndRange) {
 
 // Since returns at most limit of the ranges of a volume that have poison at the point with the given number or at a later one. For the
 // number 0 it considers only the newest point.
-func (p *Poisoned) Since(g ident.GroupID, v ident.VolumeID, number uint64, limit int) (list []target.Extent) {
+func (p *Poisoned) Since(g ident.GroupID, v ident.VolumeID, number uint64, limit int) []target.Extent {
+	return p.ranges(g, v, limit, func(s *poisonSpan) bool { return s.last == stillPoisoned || number > 0 && s.last >= number })
+}
+
+// At returns at most limit of the ranges of a volume that have poison at the point with the given number.
+func (p *Poisoned) At(g ident.GroupID, v ident.VolumeID, number uint64, limit int) []target.Extent {
+	return p.ranges(g, v, limit, func(s *poisonSpan) bool { return s.first <= number && number <= s.last })
+}
+
+func (p *Poisoned) ranges(g ident.GroupID, v ident.VolumeID, limit int, include func(*poisonSpan) bool) (list []target.Extent) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var blocks roaring64.Bitmap
 	for _, s := range p.spans[g] {
-		if s.volume == v && (s.last == stillPoisoned || number > 0 && s.last >= number) {
+		if s.volume == v && include(s) {
 			blocks.Or(s.blocks)
 		}
 	}
@@ -268,7 +278,7 @@ func (p *Poisoned) appendSpans(spans []*poisonSpan, g ident.GroupID, v index.Vol
 				continue
 			}
 			if open[life] == nil {
-				open[life] = &poisonSpan{volume: v.ID, ends: EndRange{First: point.End}, blocks: blocks.Clone()}
+				open[life] = &poisonSpan{volume: v.ID, ends: EndRange{First: point.End}, first: number, blocks: blocks.Clone()}
 				spans = append(spans, open[life])
 			}
 			open[life].ends.Last, open[life].last = point.End, number

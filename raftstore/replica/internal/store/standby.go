@@ -13,6 +13,7 @@ import (
 type Standby interface {
 	PeekNumber() uint64
 	Peek(p []byte, off int64) bool
+	Salvage(p []byte, off int64) bool
 	Prefetch(off, n int64)
 }
 

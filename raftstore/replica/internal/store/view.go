@@ -39,6 +39,7 @@ type View struct {
 	size   int64 // size of the volume at the point, in bytes
 
 	standby volumeOf // the volume whose standby disks are read; zero if only the store is read
+	copies  volumeOf // the volume whose other copies stand in for damaged blocks; zero if damage is an error
 	keeps   bool     // index readers are kept between calls
 }
 
@@ -51,7 +52,7 @@ func (s *Store) View(v *index.Volume, number uint64) *View {
 // the store otherwise. That saves decompressing a frame. Such a View does not notice damage to the blocks in the store.
 func (w View) WithStandby(g ident.GroupID, v ident.VolumeID) *View {
 	w.standby = volumeOf{g, v}
-	return &w
+	return w.WithSalvage(g, v)
 }
 
 // ForManyCalls returns a View that keeps its index readers open between calls.
@@ -114,7 +115,11 @@ func (w *View) ReadAt(p []byte, off int64) error {
 			if w.s.NoteDamage(err); IsIndexDamage(err) { // another replica may be able to answer
 				err = ReadError(off+int64(n), int64(len(p)-n), err)
 			}
-			return err
+			salvaged := w.salvage(p[n:], off+int64(n), err)
+			if salvaged == 0 {
+				return err
+			}
+			n, try = n+salvaged, 0
 		}
 		p, off = p[n:], off+int64(n)
 	}
