@@ -45,7 +45,7 @@ func inspectImage(ctx context.Context, d *disk) error {
 			return fmt.Errorf("%s is encrypted", l.path)
 		}
 		if depth == 0 {
-			d.Size, d.Stored, d.WriteMark = info.Size, info.Specific.Data.Bitmaps, mark
+			d.Size, d.Allocated, d.Stored, d.WriteMark = info.Size, info.allocated(), info.Specific.Data.Bitmaps, mark
 		}
 		for _, path := range info.dataFiles() {
 			if stamp, _, err = fileStamp(path); err != nil {

@@ -3,20 +3,25 @@
 //
 // # A round of a running VM
 //
-//  1. A new dirty bitmap, named after the round, is added to each disk.
+// A round consists of one or more backup jobs, so that an administrator's commands never wait for long. Each job has these steps:
+//
+//  1. A new dirty bitmap, named after the job, is added to each disk. It exists only in QEMU's memory.
 //  2. A pull backup of all disks begins in one transaction. From then on, QEMU saves the old content of every block that
-//     the guest overwrites in a scratch file, and serves the disks as they were over NBD.
-//  3. The bitmap of the previous sealed round is copied, and the ranges that it marks are read and sent.
+//     the guest overwrites in a scratch file, and serves the disks as they were over NBD. The VM is inspected again.
+//  3. The bitmap of the previous job is copied, and the ranges that it marks are added to the round's work. A disk without that
+//     bitmap must be compared. The job compares, sends and checks for about 15 seconds.
 //  4. The backup is checked to be still running, which proves that all reads showed one moment, and is ended.
 //
+// When a job leaves no work, the copies show its moment, and the round is complete.
+//
 // The new bitmap starts before the moment, and the old one is copied after it, so both mark too much rather than too
-// little. No bitmap is ever disabled or cleared, and the old one is removed only once the gateway names a later round.
-// A failure at any step therefore loses no change.
+// little. No bitmap is ever disabled or cleared, and the last one of a sealed round is removed only once the gateway names a
+// later round. A failure at any step therefore loses no change.
 //
 // With libvirt, the backup is libvirt's own job, so that libvirt labels the scratch files and keeps conflicting
 // operations away. The bitmaps are managed through QMP in both cases, because libvirt's checkpoints support neither raw
 // disks nor a copy that continues after QEMU has crashed. Everything that this package creates has a name that starts
-// with "weir-" and Config.Owner, and it touches nothing else.
+// with "weir-" and Config.Owner, and it touches nothing else except the bitmaps that release 0.3.0 stored in images.
 //
 // # The holder process
 //
@@ -29,5 +34,6 @@
 // # A VM that is shut off
 //
 // Its images are read through qemu-nbd without a lock, so that the VM can start at any time. The round fails if an
-// image has changed meanwhile.
+// image has changed meanwhile. They are read only if each disk's definition is fully understood (diskxml.go, chain.go), and the VM
+// has not left this host (presence.go).
 package vm

@@ -11,9 +11,6 @@ import (
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// rangesPerBatch bounds the memory for the changed ranges of a disk.
-const rangesPerBatch = 1 << 16
-
 // export is a disk on QEMU's NBD server. It implements io.ReaderAt and protect.Holes.
 type export struct{ *client.Client }
 
@@ -73,39 +70,6 @@ func (e export) extents(off, n int64, visit func(r target.Range, zero bool) erro
 	return nil
 }
 
-// compare reads the whole disk at place, and sends what differs from its copy.
-func compare(ctx context.Context, d *protect.Disk, place client.Place, reason string) error {
-	return withExport(ctx, d, place, func(e export) error { return d.Compare(ctx, e, reason) })
-}
-
-// longRange is the length from which a changed range is searched for holes. A guest that discards its free space marks
-// most of its disk as changed.
-const longRange = 16 << 20
-
-// sendChanges sends the ranges of the disk at place that a bitmap of the export at changes marks.
-func sendChanges(ctx context.Context, d *protect.Disk, place, changes client.Place, bitmap string) error {
-	return withExport(ctx, d, place, func(e export) error {
-		var batch []target.Range
-		err := client.ReadDirtyBitmap(ctx, changes, bitmap, func(off, n int64) (err error) {
-			data := []target.Range{{Off: off, Len: n}}
-			if n >= longRange {
-				if data, err = zeroHoles(ctx, d, e, off, n); err != nil {
-					return err
-				}
-			}
-			if batch = append(batch, data...); len(batch) >= rangesPerBatch {
-				err = d.Send(ctx, e, batch)
-				batch = batch[:0]
-			}
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("disk %s: %w", d.Name, err)
-		}
-		return d.Send(ctx, e, batch)
-	})
-}
-
 // zeroHoles zeroes the holes of [off, off+n) in the copy, and returns the rest of the range.
 func zeroHoles(ctx context.Context, d *protect.Disk, e export, off, n int64) ([]target.Range, error) {
 	data, err := e.Data(ctx, off, n)
@@ -157,6 +121,7 @@ func sendNVRAM(ctx context.Context, d *protect.Disk, place client.Place) error {
 				return fmt.Errorf("copying the UEFI variables: %w", err)
 			}
 		}
-		return nil
+		d.MarkCompared()
+		return d.Send(ctx, e, d.Lost)
 	})
 }

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,13 +43,14 @@ var cleanUpDelays = backoff.Policy{First: pollInterval, Max: time.Second}
 // input closes or the backup has to end, and exits when it has cleaned up. All three are JSON.
 type (
 	holdRequest struct {
-		Config Config
-		Dir    string // of the protection's state
-		Relay  string // path of the socket at which to serve NBD, in a directory of its own
-		Round  string
-		Job    string
-		Disks  []api.SourceDisk
-		Since  []string // for each of inventory.Disks, the round whose bitmap is wanted, or ""
+		Config   Config
+		Dir      string // of the protection's state
+		Relay    string // path of the socket at which to serve NBD, in a directory of its own
+		Round    string
+		Job      string
+		Disks    []api.SourceDisk
+		Since    []string // for each of inventory.Disks, the sealed round that its copy descends from, or ""
+		Previous string   // the round's previous job, if there is one; the changes since then are wanted instead
 	}
 	snapshot struct {
 		Error     string
@@ -152,7 +154,7 @@ func (h *holder) begin() (snap snapshot, err error) {
 	if h.scratch, err = newScratchSpace(h.Config, h.Round, inv.Disks); err != nil {
 		return snap, err
 	}
-	if err := h.Config.startBitmaps(ctx, h.hypervisor, inv.Disks, h.Job, h.Since); err != nil {
+	if err := h.Config.startBitmaps(ctx, h.hypervisor, inv.Disks, h.Job, append(h.Since, h.Previous)); err != nil {
 		return snap, err
 	}
 	if err := h.beginBackup(ctx, &snap); err != nil {
@@ -168,7 +170,7 @@ func (h *holder) begin() (snap snapshot, err error) {
 		return snap, err
 	}
 	for i, d := range inv.Disks {
-		bitmap, untracked := h.Config.tracking(d, h.Since[i])
+		bitmap, untracked := h.Config.tracking(d, cmp.Or(h.Previous, h.Since[i]))
 		snap.Untracked = append(snap.Untracked, untracked)
 		if untracked == "" {
 			if err := h.Config.exportChanges(ctx, h.hypervisor, d, bitmap, h.Config.object("changes", i)); err != nil {

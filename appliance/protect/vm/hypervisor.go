@@ -95,6 +95,8 @@ type disk struct {
 	Format string `json:"format"`           // of that image
 	Device string `json:"device,omitempty"` // QEMU's type of the guest's device, with plain QMP
 
+	Allocated int64 `json:"-"` // bytes of data, or 0 if unknown
+
 	// While the VM runs:
 	QDev    string   `json:"-"` // the guest's device
 	Node    string   `json:"-"` // QEMU's block node
@@ -115,11 +117,11 @@ func (inv *inventory) skip(d disk, why string) {
 	inv.Warnings = append(inv.Warnings, fmt.Sprintf("disk %s is not protected, because %s; to accept that, protect the VM with --exclude %s", d.Name, why, shell.Word(d.Name)))
 }
 
-// stored returns inv without the bitmaps, which change with every round.
+// stored returns inv without the properties that change with every round.
 func (inv inventory) stored() *inventory {
 	inv.Disks = slices.Clone(inv.Disks)
 	for i := range inv.Disks {
-		inv.Disks[i].Bitmaps = nil
+		inv.Disks[i].Bitmaps, inv.Disks[i].Allocated = nil, 0
 	}
 	return &inv
 }
@@ -145,4 +147,11 @@ func (inv inventory) sourceDisks() []api.SourceDisk {
 		list = append(list, api.SourceDisk{Name: nvramName, Size: inv.NVRAM.Size, BlockSize: 512})
 	}
 	return list
+}
+
+func (inv inventory) allocated() (n int64) {
+	for _, d := range inv.Disks {
+		n += d.Allocated
+	}
+	return n
 }

@@ -23,12 +23,14 @@ type (
 	}
 	// imageInfo is also the output of qemu-img info.
 	imageInfo struct {
-		Filename      string `json:"filename"`
-		Format        string `json:"format"`
-		Size          int64  `json:"virtual-size"`
-		Encrypted     bool   `json:"encrypted"`
-		Backing       string `json:"full-backing-filename"`
-		BackingFormat string `json:"backing-filename-format"`
+		Filename      string     `json:"filename"`
+		Format        string     `json:"format"`
+		Size          int64      `json:"virtual-size"`
+		OnDisk        int64      `json:"actual-size"`
+		Snapshots     []struct{} `json:"snapshots"`
+		Encrypted     bool       `json:"encrypted"`
+		Backing       string     `json:"full-backing-filename"`
+		BackingFormat string     `json:"backing-filename-format"`
 		Specific      struct {
 			Data struct {
 				Bitmaps  []storedBitmap              `json:"bitmaps"`
@@ -81,6 +83,15 @@ func (n blockNode) hasBitmap(name string) bool {
 
 func (b storedBitmap) inUse() bool { return slices.Contains(b.Flags, "in-use") }
 
+// allocated estimates the bytes of data in the image. The size of its file says nothing if it is preallocated or holds snapshots.
+func (i imageInfo) allocated() int64 {
+	if len(i.Snapshots) > 0 || i.OnDisk >= i.Size {
+		return 0
+	}
+	metadata := i.Size/1024 + 16*clusterBytes
+	return max(i.OnDisk-metadata, 0)
+}
+
 // writesTo reports whether the writes to s pass through a node.
 func (s *blockStats) writesTo(node string) bool {
 	return s != nil && (s.Node == node || s.Below.writesTo(node))
@@ -90,6 +101,7 @@ func (s *blockStats) writesTo(node string) bool {
 func (b blockDevice) fill(d *disk) {
 	n := b.Node
 	d.QDev, d.Node, d.Size, d.Bitmaps = b.QDev, n.Name, n.Image.Size, n.Bitmaps
+	d.Allocated = n.Image.allocated()
 	if d.Image == "" {
 		d.Image, d.Format = n.Image.Filename, n.Image.Format
 	}

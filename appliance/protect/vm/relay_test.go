@@ -15,6 +15,7 @@ func TestJobAbortedDuringHandshake(t *testing.T) {
 	r.round("hda", "hdb")
 	for i := range byte(20) {
 		r.write(0, int64(i)<<20, 4096, i+1)
+		r.write(1, int64(i)<<20, 4096, i+1)
 		r.during = func() { r.Libvirt.Virsh(t, "domjobabort", r.Name) }
 		r.fails("backup job ended")
 		r.checkNoBackup()

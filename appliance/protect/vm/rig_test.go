@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
@@ -20,6 +21,9 @@ import (
 )
 
 const diskSize = 64 << 20
+
+// oneJob keeps the number of jobs independent of the speed of the computer.
+var oneJob = pace{jobTime: time.Hour, step: stepMax}
 
 // rig runs the rounds of a real VM one at a time, and keeps the copies in memory. The tests in tests/system use a gateway.
 type rig struct {
@@ -32,11 +36,14 @@ type rig struct {
 	since   string
 	machine protect.Machine // as described for the latest round
 	result  protect.Result  // of the latest round
+	check   api.RoundCheck  // of the first disk, in the next round
 	during  func()          // runs once, before the next write to a copy
 
 	mu       sync.Mutex
 	copies   map[string][]byte
 	written  int64
+	hashed   int64           // bytes that the latest round has compared
+	stall    bool            // the next write blocks until it is cancelled
 	compared map[string]bool // the disks whose hashes were requested in the latest round
 }
 
@@ -62,6 +69,7 @@ func newRig(t *testing.T, opt vmtest.Options) *rig {
 		c.Libvirt, c.UUID = opt.Libvirt.URI, domains[0].UUID
 	}
 	r.source = NewSource("web", c, durable.Files{}, t.TempDir(), slog.New(slog.DiscardHandler))
+	r.source.pace = oneJob
 	r.Start()
 	return r
 }
@@ -76,6 +84,7 @@ func (r *rig) must(err error) {
 // restartGateway replaces the source with one that has only the stored state.
 func (r *rig) restartGateway() {
 	r.source = NewSource("web", r.source.config, durable.Files{}, r.source.dir, slog.New(slog.DiscardHandler))
+	r.source.pace = oneJob
 }
 
 // write has the guest write n bytes of one value.
@@ -110,7 +119,8 @@ func (r *rig) begin() *protect.Round {
 		}
 		begun.Disks = append(begun.Disks, disk)
 	}
-	r.written, r.compared = 0, map[string]bool{}
+	begun.Checks, r.check = []api.RoundCheck{r.check}, api.RoundCheck{}
+	r.written, r.hashed, r.compared = 0, 0, map[string]bool{}
 	return protect.NewRound(r, "web", begun)
 }
 
@@ -169,16 +179,24 @@ func (r *rig) checkNoBackup() {
 func (r *rig) RoundHashes(_ context.Context, at api.RoundDiskName, off, n int64) (hashes []uint64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.compared[at.Disk] = true
+	if !at.Check {
+		r.compared[at.Disk] = true
+		r.hashed += n
+	}
 	for end := off + n; off < end; off += protect.ChunkBytes {
 		hashes = append(hashes, protect.ChunkHash(r.copies[at.Disk][off:min(off+protect.ChunkBytes, end)]))
 	}
 	return hashes, nil
 }
 
-func (r *rig) WriteRound(_ context.Context, at api.RoundDiskName, p []byte, off int64) error {
+func (r *rig) WriteRound(ctx context.Context, at api.RoundDiskName, p []byte, off int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.stall {
+		r.stall = false
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	if during := r.during; during != nil {
 		r.during = nil
 		during()

@@ -1,47 +1,51 @@
 package vm
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"syscall"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/appliance/protect"
+	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/target/ranges"
 )
 
-// holderExitWait is how long a round waits for its holder to clean up. The holder continues alone after that.
-const holderExitWait = 20 * time.Second
+// jobPatience is how long a round that has done some work waits for its next job to begin.
+const jobPatience = 10 * time.Minute
 
-// copyRunning copies a running VM from a backup that a holder keeps. It also returns the VM as the holder found it.
+var jobDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 5 * time.Second}
+
+// liveRound is a round of a running VM. It runs backup jobs until one of them completes all the work that is left.
+type liveRound struct {
+	source    *Source
+	round     *protect.Round
+	transfers []*transfer // without the UEFI variables
+	pace      pace
+
+	jobs     int    // that were attempted
+	previous string // the latest job that has succeeded
+	complete bool   // the copies show that job's moment
+}
+
+// copyRunning copies a running VM. It also returns the VM as the last job found it.
 func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Result, inventory, error) {
-	dir, err := os.MkdirTemp("", "weir-vm-")
-	if err != nil {
-		return protect.Result{}, inventory{}, err
+	l := &liveRound{source: s, round: r, pace: s.pace}
+	for _, d := range r.Disks[:len(s.described.Disks)] {
+		l.transfers = append(l.transfers, s.newTransfer(r, d))
 	}
-	defer os.RemoveAll(dir)
-	request := holdRequest{Config: s.config, Dir: s.dir, Relay: filepath.Join(dir, "nbd"), Round: r.ID, Job: jobID(r.ID, 0), Disks: s.described.sourceDisks()}
-	for _, d := range r.Disks {
-		request.Since = append(request.Since, d.Since)
-	}
-	holder, err := startHolder(s.machine)
-	if err != nil {
-		return protect.Result{}, inventory{}, err
-	}
-	snap, err := holder.during(ctx, request, func(snap snapshot) error { return s.readBackup(ctx, r, request.Relay, snap) })
-	if !holder.wait() || err != nil {
-		// This is urgent if the holder was killed, so it waits neither for the next round nor stops for ctx.
-		s.tidy = false
-		urgent, cancel := context.WithTimeout(context.WithoutCancel(ctx), holderExitWait)
-		defer cancel()
-		_ = s.Tidy(urgent) // Describe repeats it and reports the error
+	// Only the last job needs a freeze. That is usually the first one, and otherwise one that follows when the round has caught up.
+	snap, err := l.runJob(ctx, s.config.Freeze)
+	for freeze := false; err == nil && !l.complete; {
+		snap, err = l.nextJob(ctx, freeze)
+		if l.complete && s.config.Freeze && !freeze {
+			l.complete, freeze = false, true
+		}
 	}
 	if err != nil {
 		return protect.Result{}, inventory{}, err
@@ -49,98 +53,137 @@ func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Res
 	if snap.NotFrozen != "" {
 		s.warnings = append(s.warnings, "the file systems were not frozen, so the recovery point is only crash-consistent: "+snap.NotFrozen)
 	}
-	if s.config.QMP != "" {
-		err = s.update(func(st *state) { st.Last = &snap.Inventory })
+	if s.config.QMP != "" && !slices.EqualFunc(snap.Inventory.Disks, s.described.Disks, func(a, b disk) bool { return a.Image == b.Image }) {
+		err = s.recordPresence(snap.Inventory)
 	}
 	return protect.Result{Moment: snap.Moment, Application: snap.Frozen}, snap.Inventory, err
 }
 
-// readBackup sends the changes of all disks from the exports at socket.
-func (s *Source) readBackup(ctx context.Context, r *protect.Round, socket string, snap snapshot) error {
-	at := func(export string) client.Place {
-		return client.Place{Network: "unix", Address: socket, Export: export, Pipelined: true}
+// nextJob is like runJob, but waits while the job cannot begin, so that an administrator's command or a restart of libvirt does not
+// cost the round its progress.
+func (l *liveRound) nextJob(ctx context.Context, freeze bool) (snapshot, error) {
+	giveUp := time.Now().Add(jobPatience)
+	for delay := jobDelays.First; ; delay = jobDelays.Next(delay) {
+		snap, err := l.runJob(ctx, freeze)
+		if snap.Error == "" || time.Now().After(giveUp) {
+			return snap, err
+		}
+		l.round.Waiting(snap.Error)
+		switch now, err := l.source.inspectHypervisor(ctx); {
+		case errors.Is(err, errGone) || errors.Is(err, errMigrated):
+			return snap, err
+		case err == nil && (!now.Running || !slices.Equal(now.sourceDisks(), l.source.described.sourceDisks())):
+			return snap, errChanged
+		}
+		if err := backoff.Sleep(ctx, delay); err != nil {
+			return snap, err
+		}
 	}
-	for i, d := range r.Disks {
-		var err error
-		switch {
-		case i == len(snap.Inventory.Disks):
-			err = sendNVRAM(ctx, d, at(s.config.nvramExport()))
-		case d.Since == "" || snap.Untracked[i] != "":
-			err = compare(ctx, d, at(d.Name), snap.Untracked[i])
-		default:
-			err = sendChanges(ctx, d, at(d.Name), at(s.config.object("changes", i)), s.config.changesBitmap())
+}
+
+// runJob works for the time of one backup job, which a holder keeps.
+func (l *liveRound) runJob(ctx context.Context, freeze bool) (snapshot, error) {
+	s := l.source
+	dir, err := os.MkdirTemp("", "weir-vm-")
+	if err != nil {
+		return snapshot{}, err
+	}
+	defer os.RemoveAll(dir)
+	request := holdRequest{Config: s.config, Dir: s.dir, Relay: filepath.Join(dir, "nbd"), Disks: s.described.sourceDisks(),
+		Round: l.round.ID, Job: jobID(l.round.ID, l.jobs), Previous: l.previous}
+	request.Config.Freeze = freeze
+	for _, t := range l.transfers {
+		request.Since = append(request.Since, t.Since)
+	}
+	l.jobs++
+	holder, err := startHolder(s.machine)
+	if err != nil {
+		return snapshot{}, err
+	}
+	snap, err := holder.during(ctx, request, func(snap snapshot) error { return l.readBackup(ctx, relaySocket(request.Relay), snap) })
+	if !holder.wait() || err != nil {
+		// This is urgent if the holder was killed, so it waits neither for the next round nor stops for ctx.
+		s.tidy = false
+		urgent, cancel := context.WithTimeout(context.WithoutCancel(ctx), holderExitWait)
+		defer cancel()
+		_ = s.Tidy(urgent) // Describe repeats it and reports the error
+	}
+	if err == nil {
+		l.previous = request.Job
+	}
+	return snap, err
+}
+
+// relaySocket is the path at which a holder serves its backup.
+type relaySocket string
+
+func (s relaySocket) export(name string) client.Place {
+	return client.Place{Network: "unix", Address: string(s), Export: name, Pipelined: true}
+}
+
+// readBackup adds the changes since the previous job to the work, and does as much of it as the pace allows.
+func (l *liveRound) readBackup(ctx context.Context, socket relaySocket, snap snapshot) error {
+	l.round.Waiting("")
+	deadline, config := time.Now().Add(l.pace.jobTime), l.source.config
+	b := sendCounts{inherited: l.changedBytes()}
+	for i, t := range l.transfers {
+		if snap.Untracked[i] != "" {
+			t.compareAll(snap.Untracked[i])
+			continue
 		}
+		var changes ranges.Set
+		err := client.ReadDirtyBitmap(ctx, socket.export(config.object("changes", i)), config.changesBitmap(), func(off, n int64) error {
+			changes = append(changes, target.Range{Off: off, Len: n})
+			return nil
+		})
 		if err != nil {
-			return err
+			return fmt.Errorf("disk %s: %w", t.Name, err)
 		}
+		t.addChanges(changes)
+	}
+	if slices.ContainsFunc(l.transfers, func(t *transfer) bool { return t.unread.Len > 0 }) {
+		b.inherited = 0 // the comparison goes first, so this job says nothing about the rate of sending
+	}
+	due := l.changedBytes()
+	working, cancel := context.WithDeadline(ctx, deadline.Add(l.pace.overrun))
+	defer cancel()
+	complete, err := l.work(working, socket, deadline)
+	_, differs := errors.AsType[*protect.DifferenceError](err)
+	overran := err != nil && !differs && working.Err() != nil && ctx.Err() == nil
+	if err != nil && !overran {
+		return err
+	}
+	b.left = l.changedBytes()
+	b.sent = due - b.left
+	l.complete, l.pace = complete, l.pace.after(b, overran)
+	if complete && snap.Inventory.NVRAM != nil {
+		return sendNVRAM(ctx, l.round.Disks[len(l.transfers)], socket.export(config.nvramExport()))
 	}
 	return nil
 }
 
-// holderProcess is the gateway's end of a holder.
-type holderProcess struct {
-	in     io.WriteCloser
-	out    *os.File
-	exited chan error
+func (l *liveRound) changedBytes() (n int64) {
+	for _, t := range l.transfers {
+		n += t.changed.Len()
+	}
+	return n
 }
 
-func startHolder(machine string) (*holderProcess, error) {
-	cmd := exec.Command("/proc/self/exe")
-	cmd.Args = []string{holderName, machine} // the argument is for ps
-	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's signals
-	out, replies, err := os.Pipe()
-	if err != nil {
-		return nil, err
+// work runs each phase on all disks, until the deadline leaves one incomplete.
+func (l *liveRound) work(ctx context.Context, socket relaySocket, deadline time.Time) (complete bool, err error) {
+	intact := func(ctx context.Context) error { // the holder accepts a connection only while all jobs of the backup run
+		first := l.round.Disks[0]
+		return withExport(ctx, first, socket.export(first.Name), func(export) error { return nil })
 	}
-	defer replies.Close()
-	cmd.Stdout = replies
-	in, err := cmd.StdinPipe()
-	if err == nil {
-		err = cmd.Start()
+	for _, p := range phases(intact) {
+		for _, t := range l.transfers {
+			if p.due(t) {
+				err = withExport(ctx, t.Disk, socket.export(t.Name), func(e export) error { return p.run(ctx, t, e, l.pace.step, deadline) })
+			}
+			if err != nil || p.due(t) {
+				return false, err
+			}
+		}
 	}
-	if err != nil {
-		out.Close()
-		return nil, fmt.Errorf("starting the backup process: %w", err)
-	}
-	p := &holderProcess{in: in, out: out, exited: make(chan error, 1)}
-	go func() { p.exited <- cmd.Wait() }()
-	return p, nil
-}
-
-// during runs read while the holder keeps a backup. It succeeds only if the backup was intact until read returned.
-func (p *holderProcess) during(ctx context.Context, request holdRequest, read func(snapshot) error) (snap snapshot, err error) {
-	defer p.out.Close()
-	defer p.in.Close()
-	defer context.AfterFunc(ctx, func() { p.out.Close() })()
-	replies := json.NewDecoder(p.out)
-	if err = json.NewEncoder(p.in).Encode(request); err == nil {
-		err = replies.Decode(&snap)
-	}
-	if err != nil {
-		return snap, fmt.Errorf("the backup process has ended unexpectedly: %w", cmp.Or(ctx.Err(), err))
-	}
-	if snap.Error != "" {
-		return snap, errors.New(snap.Error)
-	}
-	readErr := read(snap)
-	p.in.Close()
-	var v verdict
-	if err := replies.Decode(&v); err != nil {
-		return snap, fmt.Errorf("the backup process has ended unexpectedly: %w", cmp.Or(ctx.Err(), err))
-	}
-	if v.Error != "" { // it explains a failed read
-		return snap, errors.New(v.Error)
-	}
-	return snap, readErr
-}
-
-// wait reports whether the holder has exited by itself in time.
-func (p *holderProcess) wait() bool {
-	select {
-	case err := <-p.exited:
-		return err == nil
-	case <-time.After(holderExitWait):
-		return false
-	}
+	return true, nil
 }

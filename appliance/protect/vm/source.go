@@ -11,14 +11,16 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Source is the protect.Source and protect.Quiescer of one VM.
+// Source is the protect.Source, protect.Quiescer and protect.Releaser of one VM.
 type Source struct {
 	machine string
 	config  Config
 	files   durable.Files
 	dir     string
 	state   state
+	pace    pace
 
+	copied    bool      // the first copy is known to be complete
 	tidy      bool      // no round has left anything behind
 	described inventory // by the latest Describe
 	warnings  []string  // from the latest round
@@ -31,7 +33,7 @@ func NewSource(machine string, c Config, files durable.Files, dir string, log *s
 		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "reason", err)
 		st = state{Seen: seenRunning}
 	}
-	return &Source{machine: machine, config: c, files: files, dir: dir, state: st}
+	return &Source{machine: machine, config: c, files: files, dir: dir, state: st, pace: defaultPace}
 }
 
 // Check returns the identity of a VM, or why it cannot be protected. It changes nothing.
@@ -40,14 +42,29 @@ func Check(ctx context.Context, c Config) (identity string, err error) {
 	return inv.Identity, err
 }
 
-// inspect returns the VM as it is.
-func (s *Source) inspect(ctx context.Context) (inv inventory, err error) {
+// Allocated estimates the bytes of data on the disks of a VM, and errs towards too little. It returns 0 if the VM cannot be inspected.
+func Allocated(ctx context.Context, c Config) int64 {
+	inv, err := (&Source{config: c}).inspect(ctx)
+	if err != nil {
+		return 0
+	}
+	return inv.allocated()
+}
+
+// inspectHypervisor returns the VM as far as its hypervisor knows it.
+func (s *Source) inspectHypervisor(ctx context.Context) (inv inventory, err error) {
 	err = withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) (err error) {
 		if inv, err = h.inspect(ctx); err != nil || !inv.Running {
 			return err
 		}
 		return checkIOThreads(ctx, h)
 	})
+	return inv, err
+}
+
+// inspect returns the VM as it is.
+func (s *Source) inspect(ctx context.Context) (inventory, error) {
+	inv, err := s.inspectHypervisor(ctx)
 	switch {
 	case err != nil:
 		return inv, err
@@ -93,14 +110,11 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 		return protect.Machine{}, err
 	}
 	inv, err := s.locate(ctx)
-	if !inv.Running {
-		warnings = append(warnings, "the VM is shut off; its disks are read from their images")
-	}
 	if err != nil {
 		return protect.Machine{}, err
 	}
 	s.described = inv
-	return protect.Machine{Identity: inv.Identity, Disks: inv.sourceDisks(), Warnings: append(warnings, inv.Warnings...)}, nil
+	return protect.Machine{Identity: inv.Identity, Disks: inv.sourceDisks(), Warnings: append(warnings, inv.Warnings...), Allocated: inv.allocated()}, nil
 }
 
 // Tidy ends the backup job and the freeze of a round that was interrupted together with its holder. A gateway calls it
@@ -122,6 +136,7 @@ func (s *Source) Tidy(ctx context.Context) error {
 // Copy implements protect.Source.
 func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Result, err error) {
 	s.warnings = nil
+	s.copied = s.copied || slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return d.Since != "" })
 	inv := s.described
 	if inv.Running {
 		result, inv, err = s.copyRunning(ctx, r)
@@ -142,6 +157,20 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 
 // Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a connection.
 func (s *Source) Sealed(context.Context, string) error { return nil }
+
+// Release implements protect.Releaser. Without libvirt it also removes the bitmaps, because QEMU refuses loadvm while a disk has one.
+// libvirt restarts QEMU for a revert.
+func (s *Source) Release(ctx context.Context) error {
+	if err := s.Tidy(ctx); err != nil || s.config.QMP == "" {
+		return err
+	}
+	return withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
+		if running, err := h.running(ctx); err != nil || !running {
+			return err
+		}
+		return removeBitmaps(ctx, h, s.config.prefix(), s.config.pausedBitmap())
+	})
+}
 
 // Remove implements protect.Source. A VM that was paused for a cutover stays paused.
 func (s *Source) Remove(ctx context.Context) error {

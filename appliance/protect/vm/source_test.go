@@ -55,8 +55,8 @@ func TestRounds(t *testing.T) {
 		r.restartGateway()
 		r.round("hda", "hdb")
 		r.checkCopies()
-		if !strings.Contains(fmt.Sprint(r.machine.Warnings), "shut off") {
-			t.Errorf("warnings %q do not report the shutdown", r.machine.Warnings)
+		if !r.result.ShutOff || len(r.machine.Warnings) > 0 {
+			t.Errorf("result %+v and warnings %q of a VM that is shut off", r.result, r.machine.Warnings)
 		}
 		if r.round(); r.written != 0 {
 			t.Errorf("a round of unchanged images wrote %d bytes", r.written)
@@ -198,6 +198,7 @@ func TestFaultsDuringRound(t *testing.T) {
 			t.Helper()
 			value++
 			r.write(0, int64(value)<<20, 4096, value)
+			r.write(1, int64(value)<<20, 4096, value)
 			r.during = during
 			r.fails(want)
 			r.checkNoBackup()
@@ -257,7 +258,7 @@ func TestOtherBackupIsLeftAlone(t *testing.T) {
 	withBoth(t, vmtest.Options{}, func(t *testing.T, r *rig) {
 		c := r.source.config
 		c.Owner = "ffffffff"
-		other := &rig{VM: r.VM, t: t, copies: map[string][]byte{}, source: &Source{machine: "web", config: c, dir: t.TempDir()}}
+		other := &rig{VM: r.VM, t: t, copies: map[string][]byte{}, source: &Source{machine: "web", config: c, pace: oneJob, dir: t.TempDir()}}
 		r.write(0, 0, 4096, 1)
 		other.during = func() {
 			r.fails("another program's backup job")

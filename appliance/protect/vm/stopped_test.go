@@ -1,0 +1,129 @@
+package vm
+
+import (
+	"encoding/xml"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
+	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
+)
+
+func TestOnlyUnderstoodDisksAreReadOffline(t *testing.T) {
+	v := vmtest.New(t, vmtest.Options{Formats: []string{"qcow2", "raw"}, Size: 1 << 20})
+	v.Tool("qemu-img", "rebase", "-u", "-F", "raw", "-b", filepath.Base(v.Images[1]), v.Images[0])
+	const top, base = "<source file='TOP'/>", "<backingStore type='file'><format type='raw'/><source file='BASE'/>"
+	for content, refusal := range map[string]string{
+		top + "<serial>1</serial><iotune><total_iops_sec>9</total_iops_sec></iotune>": "",
+		top + base + "<backingStore/></backingStore>":                                 "",
+		top + "<backingStore/>":                              "different backing images",
+		top + base + base + "</backingStore></backingStore>": "different backing images",
+		top + base + "<encryption/></backingStore>":          "<encryption>",
+		top + "<encryption format='luks'/>":                  "<encryption>",
+		top + "<future/>":                                    "<future>",
+		"<source file='TOP'><slices/></source>":              "<slices>",
+		"<source file='TOP' fdgroup='g'/>":                   "fdgroup",
+		"<source protocol='rbd' name='a'/>":                  "protocol",
+	} {
+		var x element
+		text := strings.NewReplacer("TOP", v.Images[0], "BASE", v.Images[1]).Replace(content)
+		if err := xml.Unmarshal([]byte("<disk type='file'><driver name='qemu' type='qcow2'/>"+text+"</disk>"), &x); err != nil {
+			t.Fatal(err)
+		}
+		d := diskOf(x)
+		if err := inspectImage(t.Context(), &d); (err == nil) != (refusal == "") || !strings.Contains(fmt.Sprint(err), refusal) {
+			t.Errorf("%s: got %v, want the refusal %q", content, err, refusal)
+		}
+	}
+}
+
+//weir:full-only
+func TestEveryFileOfTheChainIsWatched(t *testing.T) {
+	r := newRig(t, vmtest.Options{Formats: []string{"qcow2"}})
+	r.round("hda")
+	r.Stop()
+	base, data, times := r.Images[0]+".base", r.Images[0]+".data", r.Images[0]+".times"
+	r.Tool("qemu-img", "create", "-f", "raw", base, "64M")
+	r.Tool("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", base, "-o", "data_file="+data, r.Images[0])
+	r.Tool("qemu-io", "-c", "write -P 1 0 64k", r.Images[0])
+	r.round("hda")
+	for _, file := range []string{base, data} {
+		r.round()
+		r.Tool("touch", "-r", file, times)
+		r.Tool("qemu-io", "-f", "raw", "-c", "write -P 2 0 128k", file)
+		r.Tool("touch", "-r", times, file)
+		r.round("hda")
+		r.checkCopies()
+	}
+
+	t.Log("the other gateway of a pair has the state, and an image with the same path")
+	r.must(os.Remove(hostPath(r.source.dir)))
+	r.restartGateway()
+	r.fails("another gateway")
+	r.Start()
+	r.round("hda")
+	r.Stop()
+	r.round("hda")
+}
+
+// After a restart, libvirt describes a VM that has migrated like one that was shut down.
+//
+//weir:full-only
+func TestLibvirtForgetsHowTheVMEnded(t *testing.T) {
+	r := newRig(t, vmtest.Options{Libvirt: virttest.Start(t), Formats: []string{"raw"}})
+	r.round("hda")
+	r.Stop()
+	r.Libvirt.Restart(t)
+	r.fails("may be on another host")
+	r.must(stateFile(r.source.dir).Remove(r.source.files))
+	r.restartGateway()
+	r.fails("may be on another host")
+
+	t.Log("a round has seen the shutdown")
+	r.Start()
+	r.Stop()
+	r.round("hda")
+	r.Libvirt.Restart(t)
+	r.restartGateway()
+	r.round()
+
+	t.Log("the VM may have run since")
+	r.Tool("qemu-io", "-f", "raw", "-c", "write 0 4k", r.Images[0])
+	r.fails("may be on another host")
+}
+
+//weir:full-only
+func TestUnusualDisks(t *testing.T) {
+	r := newRig(t, vmtest.Options{Libvirt: virttest.Start(t), Formats: []string{"raw", "raw"}})
+	r.Stop()
+	pool := virttest.Dir(t)
+	for _, name := range []string{"usb", "transient", "volume", "filtered"} {
+		r.Tool("qemu-img", "create", "-f", "raw", filepath.Join(pool, name), "1M")
+		r.Tool("qemu-io", "-f", "raw", "-c", "write -P 7 0 4k", filepath.Join(pool, name))
+	}
+	r.Libvirt.Virsh(t, "pool-define-as", "data", "dir", "--target", pool)
+	r.Libvirt.Virsh(t, "pool-start", "data")
+	disks := fmt.Sprintf(`<disk type='file'><source file='%[1]s/usb'/><target dev='sda' bus='usb'/></disk>
+<disk type='file'><source file='%[1]s/transient'/><target dev='vda'/><transient/></disk>
+<disk type='volume'><source pool='data' volume='volume'/><target dev='vdb'/></disk>
+<disk type='file'><driver copy_on_read='on'/><source file='%[1]s/filtered'/><target dev='vdc'/></disk></devices>`, pool)
+	edit := strings.NewReplacer("</devices>", disks, "index='0' model='none'", "index='0' model='qemu-xhci'")
+	r.Libvirt.Define(t, edit.Replace(r.Libvirt.Virsh(t, "dumpxml", r.Name)))
+	r.source.config.Exclude = []string{"hdb"}
+	copied := []string{"hda", "sda", "vdb", "vdc"}
+	r.round(copied...)
+	r.Start()
+	r.Libvirt.Virsh(t, "pool-destroy", "data")
+	r.round(copied...)
+	r.round()
+	if slices.ContainsFunc(copied[1:], func(name string) bool { return r.copies[name][0] != 7 }) {
+		t.Error("a copy lacks the disk's data")
+	}
+	if w := r.machine.Warnings; len(w) != 1 || !strings.Contains(w[0], "--exclude vda") || len(r.result.Definition.Disks) != len(copied) {
+		t.Errorf("warnings %q, definition %+v", w, r.result.Definition)
+	}
+}

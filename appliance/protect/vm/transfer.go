@@ -1,0 +1,142 @@
+package vm
+
+import (
+	"context"
+	"time"
+
+	"github.com/weirstor/weir/appliance/protect"
+	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
+	"github.com/weirstor/weir/target/ratelimit"
+)
+
+// scanLimiter limits the comparisons and checks of all VMs together, because they all begin one after the host has rebooted.
+var scanLimiter = ratelimit.New(256 << 20)
+
+// transfer is the work that a round has left on one disk. Outside unread and changed, the copy equals the disk as of the latest job.
+// The work is done in steps, and a step that fails can be repeated.
+type transfer struct {
+	*protect.Disk
+	round   *protect.Round
+	limiter ratelimit.Limiter
+
+	unread  target.Range // the end of the disk, which must be compared
+	reason  string       // for the comparison
+	changed ranges.Set   // must be sent
+}
+
+// newTransfer begins the work on a disk. Neither a first copy nor a cutover, during which the VM waits, is throttled.
+func (s *Source) newTransfer(r *protect.Round, d *protect.Disk) *transfer {
+	t := &transfer{Disk: d, round: r, unread: target.Range{Off: d.Size}}
+	if s.copied && !r.Last {
+		t.limiter = scanLimiter
+	}
+	t.addChanges(ranges.Union(d.Lost))
+	return t
+}
+
+// compareAll starts the comparison of the whole disk, or starts it again.
+func (t *transfer) compareAll(reason string) {
+	t.round.Expect(t.unread.Off)
+	t.unread, t.reason = target.Range{Len: t.Size}, reason
+}
+
+// addChanges adds sorted ranges that must be sent, except where the comparison will find them.
+func (t *transfer) addChanges(changes ranges.Set) {
+	before := t.changed.Len()
+	t.changed = ranges.Union(t.changed, changes.Within(0, t.unread.Off))
+	t.round.Expect(t.changed.Len() - before)
+}
+
+// phase is one kind of work on a disk. step does up to n bytes of it.
+type phase struct {
+	due  func(*transfer) bool
+	step func(t *transfer, ctx context.Context, e export, n int64) error
+}
+
+// phases returns the work in its order. A check comes last, because it needs a copy that has all changes. intact returns an error
+// unless everything that was read so far shows one moment, so that a broken backup is not reported as a wrong copy.
+func phases(intact func(context.Context) error) []phase {
+	confirmed := func(ctx context.Context, differing []target.Range) ([]target.Range, error) {
+		return differing, intact(ctx)
+	}
+	check := func(t *transfer, ctx context.Context, e export, n int64) error {
+		return t.Check(ctx, t.throttled(ctx, e), n, confirmed)
+	}
+	return []phase{
+		{func(t *transfer) bool { return t.unread.Len > 0 }, (*transfer).compare},
+		{func(t *transfer) bool { return len(t.changed) > 0 }, (*transfer).send},
+		{func(t *transfer) bool { return t.Unchecked().Len > 0 }, check},
+	}
+}
+
+// run does steps of n bytes until the phase is complete or the next step would miss the deadline, but at least one.
+func (p phase) run(ctx context.Context, t *transfer, e export, n int64, deadline time.Time) error {
+	for p.due(t) {
+		began := time.Now()
+		if err := p.step(t, ctx, e, n); err != nil || time.Since(began) > time.Until(deadline) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *transfer) compare(ctx context.Context, e export, n int64) error {
+	next := target.Range{Off: t.unread.Off, Len: min(n, t.unread.Len)}
+	if err := t.CompareRange(ctx, t.throttled(ctx, e), next, t.reason); err != nil {
+		return err
+	}
+	t.unread = target.Range{Off: next.End(), Len: t.Size - next.End()}
+	if t.unread.Len == 0 {
+		t.MarkCompared()
+	}
+	return nil
+}
+
+// longRange is the length from which a changed range is searched for holes. A guest that discards its free space marks
+// most of its disk as changed.
+const longRange = 4 << 20
+
+func (t *transfer) send(ctx context.Context, e export, n int64) (err error) {
+	var batch []target.Range
+	var taken, end int64
+	for i := 0; i < len(t.changed) && taken < n; i++ {
+		r := target.Range{Off: t.changed[i].Off, Len: min(t.changed[i].Len, n-taken)}
+		data := []target.Range{r}
+		if r.Len >= longRange {
+			if data, err = zeroHoles(ctx, t.Disk, e, r.Off, r.Len); err != nil {
+				return err
+			}
+		}
+		batch, taken, end = append(batch, data...), taken+r.Len, r.End()
+	}
+	if err := t.Send(ctx, e, batch); err != nil {
+		return err
+	}
+	t.round.Expect(-taken) // Send has counted them again
+	// The set may be large, so it is shortened in place.
+	for len(t.changed) > 0 && t.changed[0].End() <= end {
+		t.changed = t.changed[1:]
+	}
+	if len(t.changed) > 0 && t.changed[0].Off < end {
+		t.changed[0] = target.Range{Off: end, Len: t.changed[0].End() - end}
+	}
+	return nil
+}
+
+// throttledExport waits before each read. Holes cost nothing.
+type throttledExport struct {
+	export
+	wait func(n int64) error
+}
+
+func (t *transfer) throttled(ctx context.Context, e export) throttledExport {
+	return throttledExport{e, func(n int64) error { return t.limiter.Wait(ctx, n) }}
+}
+
+func (e throttledExport) ReadAt(p []byte, off int64) (int, error) {
+	if err := e.wait(int64(len(p))); err != nil {
+		return 0, err
+	}
+	return e.export.ReadAt(p, off)
+}
