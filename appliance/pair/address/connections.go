@@ -68,6 +68,9 @@ func diagAddress(family uint8, b []byte) netip.Addr {
 // notice nothing until its timeout. Reset sends each host an empty ACK with a wrong sequence number. The host answers with the right one,
 // and this machine's kernel, which does not know the connection, resets it. A connection that exists here is not affected.
 //
+// A stateful firewall drops that ACK, because it is outside the window. Reset therefore also sends a SYN-ACK, which Linux's connection
+// tracking passes whatever its numbers are, and which a host must answer in the same way (RFC 5961, section 4.2).
+//
 // The address must be held. Reset repeats the segments for about a second, and returns the first error of the last round.
 func (s *Service) Reset(ctx context.Context, list []Connection) (err error) {
 	if len(list) == 0 {
@@ -91,17 +94,23 @@ func (s *Service) sendEmptyACKs(list []Connection) error {
 	for _, c := range list {
 		if c.Host.Addr().BitLen() != s.addr.BitLen() {
 			err = cmp.Or(err, fmt.Errorf("%s cannot have a connection to %s", c.Host, s.addr))
-		} else if failed := unix.Sendto(fd, s.emptyACK(c), 0, socketAddress(c.Host.Addr())); failed != nil {
+			continue
+		}
+		send := func(flags byte) error { return unix.Sendto(fd, s.emptyACK(c, flags), 0, socketAddress(c.Host.Addr())) }
+		_ = send(flagSYN | flagACK) // this machine's own firewall may refuse it
+		if failed := send(flagACK); failed != nil {
 			err = cmp.Or(err, fmt.Errorf("resetting the connection of %s: %w", c.Host, failed))
 		}
 	}
 	return err
 }
 
+const flagSYN, flagACK = 0x02, 0x10
+
 // emptyACK returns a TCP header (RFC 9293, section 3.1) whose sequence and acknowledgement numbers are 0.
-func (s *Service) emptyACK(c Connection) []byte {
-	const size, flagACK, window = 20, 0x10, 1024
-	segment := []byte{12: size / 4 << 4, 13: flagACK, size - 1: 0}
+func (s *Service) emptyACK(c Connection, flags byte) []byte {
+	const size, window = 20, 1024
+	segment := []byte{12: size / 4 << 4, 13: flags, size - 1: 0}
 	binary.BigEndian.PutUint16(segment, c.Port)
 	binary.BigEndian.PutUint16(segment[2:], c.Host.Port())
 	binary.BigEndian.PutUint16(segment[14:], window)
