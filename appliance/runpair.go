@@ -87,14 +87,20 @@ func checkGateway(cfg *config.Config) error {
 // runTurn runs the gateway or the secondary's admin port until the role changes or the process must end. setup may be nil.
 func runTurn(ctx context.Context, cfg *config.Config, log *slog.Logger, same restartState, setup *pairing.Setup, ready func(Ready)) (again bool, err error) {
 	supervisor := same.supervisor
-	if same.turn, err = supervisor.Begin(ctx); err != nil {
-		return false, startError(api.RoleGateway, *cfg, err)
+	failed := func(err error) (bool, error) {
+		if supervisor.StartFailed(same.turn, err, ctx.Err() != nil) {
+			return true, nil
+		}
+		return false, err
+	}
+	same.turn, err = supervisor.Begin(ctx)
+	if err != nil {
+		return failed(startError(api.RoleGateway, *cfg, err))
 	}
 	same.storage = Storage{FS: same.turn.FS(), InPair: same.turn.InPair}
 	s, err := startWith(ctx, api.RoleGateway, *cfg, log, same)
 	if err != nil {
-		supervisor.End(same.turn, false, true)
-		return false, err
+		return failed(err)
 	}
 	if setup != nil {
 		s.proc.Closers.Run("setup of the pair", func(ctx context.Context) { setup.Init(ctx, supervisor) })

@@ -139,6 +139,9 @@ func startWith(ctx context.Context, role api.Role, cfg config.Config, log *slog.
 	p.SetInPair(l.storage.InPair)
 	if l.supervisor != nil {
 		p.Ballot, p.BeforeReply, p.ServiceAddress = l.supervisor.Ballot, l.supervisor.AwaitLease, l.turn.Address
+		if l.turn.InPair {
+			p.MayReplicate = l.turn.Started()
+		}
 		if !l.turn.Primary {
 			p.Secondary = secondaryRefusal(l.turn.Address)
 		}
@@ -169,18 +172,14 @@ func (s *System) startAs(ctx context.Context, l restartState) error {
 			return err
 		}
 		s.proc.Closers.Add("data directory", lock.Close)
-		return s.start(ctx)
 	case !l.turn.Primary:
 		return s.startSecondary()
 	}
-	if err := s.start(ctx); err != nil {
-		return err
-	}
-	return l.supervisor.Started(l.turn, pairedGateway{s})
+	return s.start(ctx, l)
 }
 
 // start starts the components in the order that the package comment gives.
-func (s *System) start(ctx context.Context) error {
+func (s *System) start(ctx context.Context, l restartState) error {
 	if err := s.proc.TakeSockets(); err != nil {
 		return err
 	}
@@ -226,6 +225,9 @@ func (s *System) start(ctx context.Context) error {
 		if err := s.gateway.Start(ctx); err != nil {
 			return err
 		}
+		if err := s.checkGroupsOpened(l); err != nil {
+			return err
+		}
 		if err := s.vms.Start(); err != nil {
 			return err
 		}
@@ -235,7 +237,7 @@ func (s *System) start(ctx context.Context) error {
 	if err := s.alerting.Start(); err != nil {
 		return err
 	}
-	return s.open()
+	return s.open(l)
 }
 
 // certificates loads the role's certificates. Role all creates its own.
@@ -272,7 +274,7 @@ func (s *System) certificates() (node, gateway *certs.Loaded, err error) {
 }
 
 // open opens the frontends, writes the run files, and publishes that the system is ready.
-func (s *System) open() error {
+func (s *System) open(l restartState) error {
 	if s.proc.HasGateway() {
 		if err := s.frontends.StartForVolumes(s.shared); err != nil {
 			return err
@@ -285,6 +287,12 @@ func (s *System) open() error {
 	run, err := s.adminPort.Announce()
 	if err != nil {
 		return err
+	}
+	if l.supervisor != nil {
+		if err := l.supervisor.Started(l.turn, pairedGateway{s}); err != nil {
+			run.Withdraw()
+			return err
+		}
 	}
 	s.proc.SetPhase(api.HealthOK)
 	s.proc.Closers.Add("run files", func() error {

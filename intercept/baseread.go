@@ -64,6 +64,13 @@ func (b *base) read(p []byte, off int64, at *pastPoint) error {
 			err = b.readSome(p[:n], off, at, b.partial)
 			b.writing.Unlock()
 		}
+		if err != nil && isDamage(err) {
+			b.writing.Lock()
+			if b.repairFromPartner(off, n) {
+				err = b.readSome(p[:n], off, at, b.partial)
+			}
+			b.writing.Unlock()
+		}
 		if err != nil {
 			return err
 		}

@@ -320,6 +320,9 @@ func (d *baseWriter) salvage(b *base, e extent.Entry, p []byte) error {
 		if !d.logDamaged(err) {
 			return err
 		}
+		if d.content.postponeLoss(b) {
+			return errAwaitsPartner
+		}
 		clear(data)
 		d.bad, d.wiped = append(d.bad, at/leaf.BlockSize), append(d.wiped, at/leaf.BlockSize)
 		d.logger.Error("a write is damaged in the log; its block is unreadable until it is repaired or overwritten", "volume", b.id, "offset", at, "reason", err)
@@ -335,10 +338,16 @@ func (d *baseWriter) readExisting(b *base, p []byte, off int64) error {
 		if err := b.leaves.Load(entry[:], block); err != nil {
 			return err
 		}
-		damage := b.readBlocks(data, off)
+		var damage error
+		intact := func() bool {
+			damage = b.readBlocks(data, off)
+			return damage == nil && entry[0].Matches(leaf.Of(data))
+		}
 		switch {
-		case damage == nil && entry[0].Matches(leaf.Of(data)):
+		case intact(), b.repairFromPartner(off, len(data)) && intact():
 			continue
+		case !entry[0].Bad() && d.content.postponeLoss(b):
+			return errAwaitsPartner
 		case damage == nil:
 			damage = errLeaf
 		case unreadable(damage) && d.treatAsDamaged(b, block):

@@ -17,6 +17,12 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
+// A gateway asks these sources for a damaged block, in this order, and uses a copy only if it is provably right:
+//
+//  1. The partner of a pair has the same files, including writes that are not replicated. Every read of a log, a base or a shadow asks
+//     it through wal.MirroredFile.
+//  2. The provider has the last committed point. It is the RepairSource.
+
 // RepairSource fills p with the content that a volume has at offset off in a committed point. It must be safe for concurrent use.
 type RepairSource func(ctx context.Context, point ident.Point, volume ident.VolumeID, p []byte, off int64) error
 

@@ -20,7 +20,7 @@ var _ Salvager = (*view)(nil)
 
 func (v *view) Salvage(p []byte, off int64) error {
 	first := v.ReadAt(p, off)
-	if !isDamage(first) || unreadable(first) && !v.hasBadSectors() {
+	if !isDamage(first) || unreadable(first) && !v.hasBadSectors() || v.pin.content.postponeLoss(v.base) {
 		return first
 	}
 	var readFailure error

@@ -104,6 +104,14 @@ func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volu
 
 // readRun reads blocks from b, a file of the shadow, starting at block first, and verifies them against entries.
 func (s *shadow) readRun(b *base, p []byte, first int64, entries []leaf.Entry) error {
+	err := s.readRunOnce(b, p, first, entries)
+	if err != nil && b.repairFromPartner(first*leaf.BlockSize, len(p)) {
+		return s.readRunOnce(b, p, first, entries)
+	}
+	return err
+}
+
+func (s *shadow) readRunOnce(b *base, p []byte, first int64, entries []leaf.Entry) error {
 	if !slices.ContainsFunc(entries, mayHoldData) { // zeroes are not written to a shadow
 		clear(p)
 		return nil

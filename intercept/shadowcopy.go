@@ -161,9 +161,17 @@ func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) err
 		return d.pacer.wrote(sv.to, (end-data)*leaf.BlockSize)
 	}
 	for i, w := range want {
-		l := leaf.Of(p[i*leaf.BlockSize : (i+1)*leaf.BlockSize])
+		block := p[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
+		l := leaf.Of(block)
 		if !w.Matches(l) || slices.Contains(bad, i) {
-			l = leaf.Bad
+			switch off := (first + int64(i)) * leaf.BlockSize; {
+			case sv.from.repairFromPartner(off, len(block)) && sv.from.readBlocks(block, off) == nil && w.Matches(leaf.Of(block)):
+				l = leaf.Of(block)
+			case !sv.committed && !w.Bad() && d.content.postponeLoss(sv.from):
+				return errAwaitsPartner
+			default:
+				l = leaf.Bad
+			}
 		}
 		if l == 0 { // the shadow's file is sparse, so zeroes need not be written
 			if err := write(i); err != nil {

@@ -11,6 +11,9 @@
 // The process takes Turns. In a primary's turn it runs the gateway on the turn's file system. In a secondary's turn it runs only an admin
 // port, and only the mirror writes to the data directory. A takeover is an ordinary start of the gateway on that directory.
 //
+// A complete copy is given up only for one that has proved usable. A start that fails hands the role back, both members check regularly
+// that they could start, and a resync first fetches or sets aside the data that the primary has lost.
+//
 // A primary that may have been replaced does not shut down in order: it ends the process, so that hosts see a broken connection and
 // never an error. The service manager starts it again, and it becomes the secondary.
 //

@@ -27,6 +27,7 @@ func (s *Supervisor) hasLease() bool {
 // AwaitLease blocks while the partner may have taken over. The gateway calls it before each reply to a host, so that no host reads data
 // that the partner has overwritten since. If the partner did take over, the process ends.
 func (s *Supervisor) AwaitLease() {
+	s.endProbation()
 	for !s.hasLease() {
 		time.Sleep(leasePoll)
 	}

@@ -56,14 +56,10 @@ func (s *Supervisor) startResync(id uint64, full bool) {
 	turn, pause := s.turn, min(time.Duration(s.failedResyncs*s.failedResyncs)*time.Second/2, resyncPauseMax)
 	run.fs = turn.fs
 	s.tasks.Go(func() {
-		select {
-		case <-turn.started:
-		case <-ctx.Done():
-		}
 		if backoff.Sleep(ctx, pause) != nil {
 			return
 		}
-		err := s.resync(ctx, run, conns, full)
+		err := s.resync(ctx, run, turn.gateway, conns, full)
 		if err == nil {
 			run.session.post(func() { s.resynced(run, id, full) })
 			l := run.link.Load()
@@ -74,11 +70,15 @@ func (s *Supervisor) startResync(id uint64, full bool) {
 	})
 }
 
-func (s *Supervisor) resync(ctx context.Context, run *mirrorRun, conns [mirror.Conns]net.Conn, full bool) error {
+func (s *Supervisor) resync(ctx context.Context, run *mirrorRun, g Gateway, conns [mirror.Conns]net.Conn, full bool) error {
 	l, err := run.fs.Attach(conns)
 	if err == nil {
 		run.link.Store(l)
-		err = l.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: s.opt.ResyncRate}, UseMap: !full})
+		err = s.rescue(ctx, l, g)
+	}
+	if err == nil {
+		err = l.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: s.opt.ResyncRate}, UseMap: !full,
+			BeforeOverwrite: func(path string, off, n int64) error { return g.CheckRange(ctx, path, off, n) }})
 		s.copiedBytes.Add(l.Stats().Resync.CopiedBytes)
 	}
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Supervisor) resynced(run *mirrorRun, id uint64, full bool) {
 	if s.mirror != run {
 		return
 	}
-	s.failedResyncs = 0
+	s.failedResyncs, s.lossDeadline = 0, time.Time{}
 	s.fault.Store(new(""))
 	if full || s.state.Compared.IsZero() {
 		s.state.Compared, s.state.Differ = time.Now(), false

@@ -22,18 +22,23 @@ func refusal(err error) error { return api.Advise(asAPIError(err), "%s", statusA
 // Switch ends the primary's turn, so that the partner takes over.
 func (s *Supervisor) Switch() error {
 	return s.beginSwitch(func(seen *snapshot) error {
-		other := seen.session.hello.Load()
-		switch {
-		case other == nil:
-			return refusal(vote.ErrNotInSync)
-		case compareReleases(other.Version, s.opt.Version) < 0:
-			return api.Advise(fmt.Errorf("%w: %s runs the older release %s, which may be unable to read the files of %s", api.ErrConflict, other.Name, other.Version, s.opt.Version),
-				"update it first")
-		case seen.state.Differ:
-			return api.Advise(fmt.Errorf("%w: the copies of the two gateways differ", api.ErrConflict), "%s", api.PairDiffersAction)
+		if err := s.checkPartnerRelease(seen); err != nil || !seen.state.Differ {
+			return err
 		}
-		return nil
+		return api.Advise(fmt.Errorf("%w: the copies of the two gateways differ", api.ErrConflict), "%s", api.PairDiffersAction)
 	})
+}
+
+// checkPartnerRelease refuses a switch to an older release.
+func (s *Supervisor) checkPartnerRelease(seen *snapshot) error {
+	switch other := seen.session.hello.Load(); {
+	case other == nil:
+		return refusal(vote.ErrNotInSync)
+	case compareReleases(other.Version, s.opt.Version) < 0:
+		return api.Advise(fmt.Errorf("%w: %s runs the older release %s, which may be unable to read the files of %s", api.ErrConflict, other.Name, other.Version, s.opt.Version),
+			"update it first")
+	}
+	return nil
 }
 
 // beginSwitch ends the primary's turn if the partner can take over, and check agrees.
@@ -51,6 +56,9 @@ func (s *Supervisor) beginSwitch(check func(*snapshot) error) error {
 	}
 	if err := check(s.seen.Load()); err != nil {
 		return err
+	}
+	if obstacle := s.session.report.Load().Obstacle; obstacle != "" {
+		return api.Advise(fmt.Errorf("%w: %s could not take over: %s", api.ErrConflict, s.state.Partner.Name, obstacle), "%s", obstacleAdvice)
 	}
 	s.turn.end()
 	return nil

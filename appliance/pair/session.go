@@ -39,9 +39,10 @@ type hello struct {
 
 // report is the part of a member's condition that its partner shows or acts on.
 type report struct {
-	Carrier bool          `json:"carrier"`
-	Witness string        `json:"witness"`
-	Resync  *api.Progress `json:"resync,omitempty"`
+	Carrier  bool          `json:"carrier"`
+	Witness  string        `json:"witness"`
+	Resync   *api.Progress `json:"resync,omitempty"`
+	Obstacle string        `json:"obstacle,omitempty"` // why the secondary could not start a gateway
 }
 
 // hostList is the list of the connections at the service address.
@@ -172,6 +173,11 @@ func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
 
 	s.inSession.Lock()
 	defer s.inSession.Unlock()
+	if err := s.checkBeforeLink(); err != nil {
+		s.noteFault(err)
+		c.fail(err)
+		return err
+	}
 	if !s.linkUp(c) {
 		c.fail(errRemoved)
 		return c.err
@@ -234,7 +240,8 @@ func (s *Supervisor) sendBeats(c *session) {
 	var sent *hostList
 	for {
 		n := s.network.Load()
-		m := message{Beat: sinceBoot(), Report: &report{Carrier: n.carrier, Witness: s.reachable.Load().state, Resync: s.seen.Load().resyncProgress()}}
+		m := message{Beat: sinceBoot(), Report: &report{Carrier: n.carrier, Witness: s.reachable.Load().state, Resync: s.seen.Load().resyncProgress(),
+			Obstacle: *s.obstacle.Load()}}
 		if n.hosts != sent {
 			m.Hosts, sent = n.hosts, n.hosts
 		}

@@ -37,6 +37,9 @@ type state struct {
 
 	Compared time.Time `json:"compared,omitzero"` // when this member, as the primary, last compared both copies in full
 	Differ   bool      `json:"differ,omitzero"`   // that comparison found a difference, so the next resync must not use the dirty map
+
+	// Lost lists the directories in which this member has lost data that the partner may have. The next resync keeps the partner's copies.
+	Lost []string `json:"lost,omitempty"`
 }
 
 // partner is the other member.

@@ -37,12 +37,12 @@ func (s *Supervisor) Status() api.Pair {
 	}
 	secondary := condition
 	if !seen.view.Serving {
-		secondary = report{Carrier: s.network.Load().carrier, Witness: p.Witness}
+		secondary = report{Carrier: s.network.Load().carrier, Witness: p.Witness, Obstacle: *s.obstacle.Load()}
 		if p.State == api.PairResyncing {
 			p.Resync = condition.Resync
 		}
 	}
-	p.Takeover = p.State == api.PairPaired && secondary.Carrier && secondary.Witness == api.WitnessReachable
+	p.Takeover = p.State == api.PairPaired && secondary.Carrier && secondary.Witness == api.WitnessReachable && secondary.Obstacle == "" && !st.Differ
 	p.Problems = slices.Concat(s.syncProblems(seen, p, secondary), s.witnessProblems(p, secondary), s.settingProblems(seen, other))
 	for i := range p.Problems {
 		p.Problems[i].State = cmp.Or(p.Problems[i].State, api.HealthDegraded)
@@ -92,6 +92,10 @@ func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) 
 	}
 	switch p.State {
 	case api.PairPaired:
+		if secondary.Obstacle != "" {
+			h.Reason, h.Action = "the secondary could not take over: "+secondary.Obstacle, obstacleAdvice
+			break
+		}
 		if secondary.Carrier {
 			return found
 		}
@@ -111,6 +115,9 @@ func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) 
 		}
 	default:
 		h.Reason, h.Action, _ = strings.Cut(seen.view.Reason, ". ")
+		if seen.view.Defects > 0 && seen.startError != "" {
+			h.State, fault = api.HealthFailed, " ("+seen.startError+")"
+		}
 		if h.Reason += fault; seen.blocked() {
 			h.State, h.Reason = api.HealthFailed, "The hosts' requests are on hold. "+h.Reason
 		}

@@ -26,6 +26,10 @@ type Options struct {
 	Certs     func() string          // returns the directory of the gateway's certificate, which a secondary's first resync can change
 	Providers []string               // may be empty
 
+	Groups string // the directory of the groups, relative to Data
+	// CheckStart returns the reason why the secondary could not start a gateway, as far as that is known without a start.
+	CheckStart func() error
+
 	Name     string                   // of this machine
 	Version  string                   // of this program
 	Settings func() map[string]string // digests of the settings that both members should share, by name
@@ -55,6 +59,7 @@ type Supervisor struct {
 	network     atomic.Pointer[network]
 	reachable   atomic.Pointer[witnessContact]
 	fault       atomic.Pointer[string] // why the last link ended, or could not be opened
+	obstacle    atomic.Pointer[string] // the secondary's latest result of CheckStart
 	ownHello    atomic.Pointer[hello]
 	verified    atomic.Pointer[api.PairVerification]
 	copiedBytes atomic.Int64 // by resyncs that have ended
@@ -72,6 +77,9 @@ type Supervisor struct {
 	mirror        *mirrorRun
 	failedResyncs int                  // in a row
 	lastInSync    time.Time            // the latest heartbeat that arrived while in sync, or the start of the process
+	failedStarts  int                  // in a row
+	startError    string               // of the latest one
+	lossDeadline  time.Time            // when damaged blocks stop waiting for the partner; zero while none waits
 	partnerHosts  []address.Connection // at the end of the last session
 	forcedBy      *api.AuditEntry      // for the audit log of the next primary's turn
 	granted       vote.Ballot          // the witness's latest ballot, as of its last answer to a vote
@@ -82,14 +90,15 @@ type Supervisor struct {
 
 // snapshot is an immutable copy of the fields that are read without the mutex.
 type snapshot struct {
-	view     vote.View
-	ballot   vote.Ballot
-	state    state
-	service  *address.Service
-	turn     *Turn
-	session  *session
-	mirror   *mirrorRun
-	replaced chan struct{} // closed when there is a newer snapshot
+	view       vote.View
+	ballot     vote.Ballot
+	state      state
+	service    *address.Service
+	turn       *Turn
+	session    *session
+	mirror     *mirrorRun
+	startError string
+	replaced   chan struct{} // closed when there is a newer snapshot
 }
 
 // Open loads the member's state, if there is any, and starts to look for the partner. stop is the context of the process: once it has
@@ -111,6 +120,7 @@ func Open(stop context.Context, opt Options) (*Supervisor, error) {
 	s.network.Store(&network{carrier: true})
 	s.reachable.Store(&witnessContact{state: api.WitnessUnknown})
 	s.fault.Store(new(""))
+	s.obstacle.Store(new(""))
 	context.AfterFunc(stop, s.exitIfBlocked)
 
 	s.mu.Lock()
@@ -146,6 +156,7 @@ func (s *Supervisor) startTasks() {
 	s.tasks.Go(s.probeWitness)
 	s.tasks.Go(s.watchNetwork)
 	s.tasks.Go(s.verifyRegularly)
+	s.tasks.Go(s.watchCopies)
 	s.tasks.Go(func() {
 		for backoff.Sleep(s.ctx, vote.TickInterval) == nil {
 			s.event((*vote.Machine).Tick)
@@ -164,7 +175,10 @@ func (s *Supervisor) Close() error {
 }
 
 // Ballot returns the ballot under which the gateway opens sessions at the provider, or zero for a single gateway.
-func (s *Supervisor) Ballot() vote.Ballot { return s.seen.Load().ballot }
+func (s *Supervisor) Ballot() vote.Ballot {
+	s.endProbation()
+	return s.seen.Load().ballot
+}
 
 // event applies one event to the rules.
 func (s *Supervisor) event(f func(*vote.Machine) vote.Step) {
@@ -178,6 +192,11 @@ func (s *Supervisor) run(step vote.Step) {
 	before := s.state.Record
 	if step.Save != nil {
 		s.state.Record = *step.Save
+		if s.state.Record.State == vote.Resyncing { // the partner's copy replaces this one
+			s.state.Differ, s.state.Lost = false, nil
+			s.failedStarts, s.startError = 0, ""
+			s.verified.Store(nil)
+		}
 		s.mustSave()
 	}
 	if slices.Contains(step.Actions, vote.Exit) { // before publish, which would release the replies that wait for the lease
@@ -228,7 +247,8 @@ func (s *Supervisor) act(a vote.Action, step vote.Step) {
 
 // publish makes the current state visible to the goroutines that do not take the mutex.
 func (s *Supervisor) publish() {
-	next := &snapshot{state: s.state, service: s.service, turn: s.turn, session: s.session, mirror: s.mirror, replaced: make(chan struct{})}
+	next := &snapshot{state: s.state, service: s.service, turn: s.turn, session: s.session, mirror: s.mirror, startError: s.startError,
+		replaced: make(chan struct{})}
 	if s.machine != nil {
 		next.view, next.ballot = s.machine.View(), s.machine.Held()
 	}

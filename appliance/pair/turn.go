@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/vote"
 	"github.com/weirstor/weir/intercept/mirror"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // Gateway is the running gateway of a primary's turn.
@@ -24,22 +26,33 @@ type Gateway interface {
 	Sessions() []api.Session
 	// Audit records a change that did not come through the gateway's API.
 	Audit(api.AuditEntry)
+
+	// FailedGroups returns the directories, relative to the data directory, of the groups that could not be opened.
+	FailedGroups() []string
+	// CheckFiles returns an error if a file that the running gateway has opened would be unusable at its next start.
+	CheckFiles() error
+	// CheckLogs verifies the write logs, and repairs them from the partner.
+	CheckLogs(context.Context) error
+	// CheckRange does the same for n bytes at off of a file, whose path is relative to the data directory.
+	CheckRange(ctx context.Context, path string, off, n int64) error
 }
 
 // Turn is a period in which the process has one role. The caller starts the role, calls Supervisor.Started, waits for Ended or for the
-// end of the process, closes the role, and calls Supervisor.End.
+// end of the process, closes the role, and calls Supervisor.End. After a failed start, it calls Supervisor.StartFailed instead.
 type Turn struct {
 	Primary bool
 	InPair  bool       // false for a single gateway
 	Address netip.Addr // the service address; may be zero
 
-	fs      *mirror.FS // nil for a secondary
-	started chan struct{}
-	ended   chan struct{}
-	end     func()
+	fs        *mirror.FS // nil for a secondary
+	started   chan struct{}
+	ended     chan struct{}
+	end       func()
+	notBefore time.Time // the earliest time for the start
 
-	gateway        Gateway // set before started is closed
-	releaseAddress func()  // guarded by the Supervisor's mutex
+	gateway        Gateway   // set before started is closed
+	startedAt      time.Time // likewise
+	releaseAddress func()    // guarded by the Supervisor's mutex
 }
 
 // FS returns the file system through which a primary must change the data directory. It is nil for a secondary.
@@ -52,6 +65,9 @@ func (t *Turn) FS() vfs.FS {
 
 // Ended returns a channel that is closed when the process must change its role.
 func (t *Turn) Ended() <-chan struct{} { return t.ended }
+
+// Started returns a channel that is closed when the primary has opened its groups and listeners.
+func (t *Turn) Started() <-chan struct{} { return t.started }
 
 func (t *Turn) isStarted() bool { return isClosed(t.started) }
 
@@ -73,19 +89,24 @@ func (s *Supervisor) beginTurn(primary bool) {
 		releaseAddress: func() {}}
 	t.end = sync.OnceFunc(func() { close(t.ended) })
 	if primary {
-		t.fs = mirror.New(vfs.OS{}, s.opt.Data, mirror.Options{Local: s.opt.IsLocal, DiskFailed: s.diskFailed, Timeout: mirrorTimeoutFactor * s.opt.Timeout})
+		t.fs = mirror.New(vfs.OS{}, s.opt.Data, mirror.Options{Local: s.opt.IsLocal, DiskFailed: s.diskFailed, Timeout: mirrorTimeoutFactor * s.opt.Timeout,
+			AwaitLink: s.awaitMirror, Repaired: s.repairReporter(), PostponeLoss: s.postponeLoss})
+		t.notBefore = time.Now().Add(min(time.Duration(max(s.failedStarts-1, 0))*time.Second, partnerWait))
 	}
 	s.turn = t
 }
 
 // Begin returns the turn that the process must take now. A member that was alone first waits for one vote, which takes a few seconds
-// at most, because it almost always continues as the primary.
+// at most, because it almost always continues as the primary. An error is a failed start of the returned turn.
 func (s *Supervisor) Begin(ctx context.Context) (*Turn, error) {
-	t := s.await(ctx, func(seen *snapshot) bool { return seen.view.State != vote.Alone || seen.view.Serving }).turn
+	t := s.await(ctx, func(seen *snapshot) bool {
+		return seen.view.State != vote.Alone || seen.view.Serving || seen.view.Resting
+	}).turn
+	_ = backoff.Sleep(ctx, time.Until(t.notBefore)) // the start notices the end of ctx
 	if t.Primary && t.InPair {
 		// The rules decide at each resync whether the dirty map describes the partner's copy.
 		if err := t.fs.Enable(true); err != nil {
-			return nil, fmt.Errorf("%w: %w", api.ErrConflict, err)
+			return t, fmt.Errorf("%w: %w", api.ErrConflict, err)
 		}
 	}
 	return t, nil
@@ -107,6 +128,12 @@ func (s *Supervisor) Started(t *Turn, g Gateway) error {
 		s.forcedBy = nil
 		s.tasks.Go(func() { g.Audit(*forced) })
 	}
+	if s.machine != nil {
+		s.failedStarts, s.startError = 0, ""
+		s.noteLost(g.FailedGroups()...)
+		s.run(s.machine.Opened())
+	}
+	t.startedAt = time.Now()
 	close(t.started)
 	return nil
 }

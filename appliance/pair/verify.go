@@ -31,6 +31,10 @@ func (s *Supervisor) verify(ctx context.Context, rate int64, report func(api.Pro
 	case !seen.mirrors():
 		return api.PairVerification{}, refusal(vote.ErrNotInSync)
 	}
+	if err := s.yieldIfDamaged(seen); err != nil {
+		return api.PairVerification{}, api.Advise(fmt.Errorf("%w: this gateway's copy is damaged, so it hands the hosts to the secondary: %v", api.ErrDiffers, err),
+			"%s", api.Step("keep the secondary running; to follow the repair", "weir pair status --watch"))
+	}
 	l := seen.mirror.link.Load()
 	reporting, stop := context.WithCancel(ctx)
 	var reporter sync.WaitGroup

@@ -25,6 +25,12 @@ type Options struct {
 	// DiskFailed is called when the local disk fails or hangs while the FS is paired. The link is already closed, and the failed call
 	// returns only after DiskFailed has. A full disk counts as a failure only if a sync reports it.
 	DiskFailed func(error)
+	// AwaitLink is called before damaged content is read from the secondary. It may wait briefly for an Attach that is about to happen.
+	AwaitLink func()
+	// Repaired is called after each repair of a file from the secondary's copy.
+	Repaired func(rel string)
+	// PostponeLoss decides for wal.MirroredFile while the FS is enabled and not paired.
+	PostponeLoss func(rel string, canWait bool) bool
 	// Timeout is how long the secondary may take to answer or to accept data. For a sync it counts from the end of the local sync.
 	// The default is 5 s.
 	Timeout time.Duration

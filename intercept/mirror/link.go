@@ -35,10 +35,11 @@ const (
 
 // Link is the primary's connection to a secondary. It is safe for concurrent use.
 type Link struct {
-	fs    *FS
-	id    uint64 // random; also the seed of the block hashes
-	lanes [Conns]*lane
-	phase atomic.Int32
+	fs      *FS
+	id      uint64 // random; also the seed of the block hashes
+	lanes   [Conns]*lane
+	phase   atomic.Int32
+	version atomic.Int64 // of the protocol
 
 	done     chan struct{} // closed when the link has broken
 	released chan struct{} // closed when syncs no longer need this link
@@ -97,16 +98,17 @@ func (l *Link) greet(conn net.Conn, d *decoder) error {
 	if err := conn.SetDeadline(time.Now().Add(l.fs.opt.Timeout)); err != nil {
 		return err
 	}
-	if _, err := conn.Write(hello(l.id)); err != nil {
+	if _, err := conn.Write(hello(l.id, version)); err != nil {
 		return err
 	}
 	id, chosen, err := d.hello()
 	if err != nil {
 		return err
 	}
-	if id != l.id || chosen != version {
+	if id != l.id || chosen > version {
 		return fmt.Errorf("%w: the answer is for link %x and version %d, not link %x and version %d", ErrProtocol, id, chosen, l.id, version)
 	}
+	l.version.Store(chosen)
 	return conn.SetDeadline(time.Time{})
 }
 

@@ -21,6 +21,9 @@ type ResyncOptions struct {
 	// UseMap states that the secondary is the copy that was attached last, or the partner meant by Enable(true), and that nothing but
 	// this FS has changed it since. The resync then compares only the ranges in the dirty map, if the map is complete.
 	UseMap bool
+	// BeforeOverwrite, unless nil, is called before n bytes at off of the secondary's file are replaced or cut off. The file's owner can
+	// verify its own content, and repair it from the secondary. An error ends the resync. Calls are concurrent, and hold no locks.
+	BeforeOverwrite func(rel string, off, n int64) error
 }
 
 // Resync makes the secondary equal to the primary, while the primary is in use. It can be called once for each link. The secondary's
@@ -40,7 +43,7 @@ func (l *Link) Resync(ctx context.Context, opt ResyncOptions) error {
 	f.mu.Unlock()
 
 	stop := l.breakOn(ctx)
-	err := l.catchUp(ctx, opt.ScanOptions, useMap)
+	err := l.catchUp(ctx, opt, useMap)
 	if !stop() {
 		err = cmp.Or(err, context.Cause(ctx))
 	}
@@ -55,7 +58,7 @@ func (l *Link) Resync(ctx context.Context, opt ResyncOptions) error {
 	return nil
 }
 
-func (l *Link) catchUp(ctx context.Context, opt ScanOptions, useMap bool) error {
+func (l *Link) catchUp(ctx context.Context, opt ResyncOptions, useMap bool) error {
 	// The first pass does most of the work without a lock, so that the second one blocks the gateway only briefly.
 	if _, err := l.equalizeNames(l.slowTimeout()); err != nil {
 		return err
@@ -64,7 +67,8 @@ func (l *Link) catchUp(ctx context.Context, opt ScanOptions, useMap bool) error 
 	if err != nil {
 		return err
 	}
-	s := newScan(l, opt, &l.resync)
+	s := newScan(l, opt.ScanOptions, &l.resync)
+	s.beforeOverwrite = opt.BeforeOverwrite
 	if err := s.files(ctx, targets, s.repair); err != nil {
 		return err
 	}
@@ -186,6 +190,9 @@ func (s *scan) repair(ctx context.Context, t target, local vfs.File) error {
 	if t.changes.syncFailed {
 		local.Drop(0, 0) // the content on the disk is the one that lasts
 	}
+	if err := s.announceTruncation(t); err != nil {
+		return err
+	}
 	var size int64
 	err := l.withFile(t.node, func(remote remoteFile) (err error) {
 		if size, err = local.Size(); err != nil {
@@ -201,6 +208,9 @@ func (s *scan) repair(ctx context.Context, t target, local vfs.File) error {
 		return err
 	}
 	err = s.compare(ctx, t, local, size, func(spans []span) error {
+		if err := s.announce(t, span{spans[0].off, spans[len(spans)-1].end}); err != nil {
+			return err
+		}
 		return l.withFile(t.node, func(remote remoteFile) error {
 			for _, r := range spans {
 				n, err := copyRange(local, remote, r, !t.preallocated)
@@ -218,6 +228,23 @@ func (s *scan) repair(ctx context.Context, t target, local vfs.File) error {
 		return err
 	}
 	return cmp.Or(l.syncFile(t.node, local, l.slowTimeout()))
+}
+
+// announce calls ResyncOptions.BeforeOverwrite.
+func (s *scan) announce(t target, r span) error {
+	if rel, exists := s.link.fs.tree.path(t.node); exists && s.beforeOverwrite != nil {
+		return s.beforeOverwrite(rel, r.off, r.end-r.off)
+	}
+	return nil
+}
+
+// announceTruncation announces the part of the secondary's file that lies beyond the end of the primary's.
+func (s *scan) announceTruncation(t target) error {
+	reply, err := s.link.ask(t.node, message{op: opSize}, nil).await(s.link.slowTimeout())
+	if reply == nil || reply.n <= t.size {
+		return err
+	}
+	return s.announce(t, span{t.size, reply.n})
 }
 
 // copyRange queues the part of r that lies within the local file, and returns the number of bytes that are not in blocks of zeroes. If

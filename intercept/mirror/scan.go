@@ -49,6 +49,8 @@ type scan struct {
 	limiter  ratelimit.Limiter
 	progress *progress
 	slots    chan struct{}
+
+	beforeOverwrite func(rel string, off, n int64) error // of a resync; may be nil
 }
 
 func newScan(l *Link, opt ScanOptions, p *progress) *scan {

@@ -34,6 +34,8 @@ func (s *server) pathRequest(p *peer, m message) error {
 			err = s.removeAll(name)
 		case opOpen:
 			err = s.open(name, m.handle)
+		case opRead:
+			reply.payload = s.read(name, m.off, m.n)
 		case opSyncDir:
 			// The primary sends the request before it knows whether the directory exists.
 			if err = s.store.SyncDir(name); err == nil {

@@ -84,7 +84,7 @@ type server struct {
 	peers   [Conns]*peer
 	tasks   sync.WaitGroup
 	slots   chan struct{} // limits the requests in progress
-	hashing chan struct{} // limits the memory for hash requests
+	hashing chan struct{} // limits the memory for hash and read requests
 	hints   chan message
 	failed  atomic.Bool
 
@@ -148,7 +148,7 @@ func (s *server) check(err error) {
 
 func (s *server) greet(p *peer, d *decoder) error {
 	_ = p.conn.SetDeadline(time.Now().Add(helloTimeout)) // fails only on a closed connection, and then so does the read
-	id, _, err := d.hello()
+	id, offered, err := d.hello()
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (s *server) greet(p *peer, d *decoder) error {
 	if !same {
 		return fmt.Errorf("%w: the connections belong to different links", ErrProtocol)
 	}
-	if _, err := p.conn.Write(hello(id)); err != nil {
+	if _, err := p.conn.Write(hello(id, min(offered, version))); err != nil {
 		return err
 	}
 	return p.conn.SetDeadline(time.Time{})
@@ -189,7 +189,7 @@ func (s *server) receive(p *peer, d *decoder) error {
 			err = s.close(m.handle)
 		case opSync, opRefresh, opSize, opSeek, opHash:
 			err = s.fileRequest(p, m)
-		case opMkdir, opCreate, opRename, opRemove, opSyncDir, opOpen:
+		case opMkdir, opCreate, opRename, opRemove, opSyncDir, opOpen, opRead:
 			err = s.pathRequest(p, m)
 		case opFree:
 			s.start(p, m, s.free)

@@ -15,7 +15,9 @@ const Conns = 2
 
 const (
 	magic   = "WEIRMIRR"
-	version = 1
+	version = 2
+
+	versionWithRead = 2
 
 	headerBytes = 40
 	payloadMax  = 1 << 20 // bytes; also the longest range of one write or hash request
@@ -50,6 +52,7 @@ const (
 	opReply
 	opPart
 	opFail
+	opRead
 )
 
 // opSpec gives the limits of one type of message.
@@ -85,6 +88,7 @@ var opSpecs = [...]opSpec{
 	opReply:     {"reply", true, payloadMax, math.MaxInt64},
 	opPart:      {"part", true, payloadMax, 0},
 	opFail:      {"fail", false, pathMax, 0},
+	opRead:      {"read", true, pathMax, payloadMax},
 }
 
 func (o op) String() string { return opSpecs[o].name }
@@ -152,7 +156,7 @@ func (d *decoder) next() (message, error) {
 }
 
 // hello returns the first message that each side sends on each connection.
-func hello(linkID uint64) []byte {
+func hello(linkID uint64, version int64) []byte {
 	return (&message{op: opHello, handle: linkID, off: version, payload: []byte(magic)}).appendTo(nil)
 }
 

@@ -41,7 +41,7 @@ var session = []message{
 
 // A message that the decoder accepts has exactly one encoding.
 func FuzzDecoder(f *testing.F) {
-	f.Add(append(hello(7), encode(session...)...))
+	f.Add(append(hello(7, version), encode(session...)...))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		var output []byte
 		for d := newDecoder(bytes.NewReader(input)); ; {
@@ -156,7 +156,7 @@ func FuzzServer(f *testing.F) {
 			})
 			_ = converse(t, func(ctx context.Context, conns [Conns]net.Conn) error {
 				return ServeStore(ctx, smallStore{disk}, "/data", conns, ServeOptions{Local: isLocal})
-			}, hello(1), messages...)
+			}, hello(1, version), messages...)
 		})
 	})
 }
@@ -169,7 +169,7 @@ func TestInvalidMessages(t *testing.T) {
 	}{
 		"other protocol":   {first: []byte("GET / HTTP/1.1\r\nHost: gateway.example.com\r\n\r\n")},
 		"no greeting":      {first: encode(session[0])},
-		"unknown type":     {messages: []message{{op: opFail + 1}}},
+		"unknown type":     {messages: []message{{op: opRead + 1}}},
 		"reply":            {messages: []message{{op: opReply, tag: 1}}},
 		"no tag":           {messages: []message{{op: opFree}}},
 		"long path":        {messages: []message{onPath(opCreate, strings.Repeat("n", pathMax+1))}},
@@ -187,7 +187,7 @@ func TestInvalidMessages(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			if c.first == nil {
-				c.first = hello(1)
+				c.first = hello(1, version)
 			}
 			err := converse(t, func(ctx context.Context, conns [Conns]net.Conn) error {
 				return ServeStore(ctx, vfstest.NewMem(1), "/data", conns, ServeOptions{})
@@ -227,7 +227,7 @@ func TestPathsAreConfined(t *testing.T) {
 			onPath(opRename, path+"\x00moved"), onPath(opRename, "file\x00"+path)} {
 			err := converse(t, func(ctx context.Context, conns [Conns]net.Conn) error {
 				return Serve(ctx, dir, conns, ServeOptions{Local: isLocal})
-			}, hello(1), m, message{op: opTruncate, handle: 1})
+			}, hello(1, version), m, message{op: opTruncate, handle: 1})
 			if _, disk := errors.AsType[*DiskError](err); !disk && !strings.Contains(err.Error(), "not a mirrored path") {
 				t.Errorf("%v of %q: %v", m.op, m.payload, err)
 			}

@@ -53,6 +53,9 @@ func (l *Log) ReadPayload(p []byte, pos Pos, payload, delta int64) error {
 		s.file.Drop(start, align(off+RecordBytes(payload), PageBytes)-start)
 		err = sc.readBlocks(s, off, payload, first, data)
 	}
+	if err != nil && s.repairFromPartner(off, payload, first, to-from) {
+		err = sc.readBlocks(s, off, payload, first, data)
+	}
 	if err != nil {
 		return fmt.Errorf("%s at %d: %w", s.name, off, err)
 	}

@@ -61,8 +61,7 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 	r := &pairRig{t: t, ctx: testContext(t, parentLimit), net: net, dir: t.TempDir()}
 	certs, provider := filepath.Join(r.dir, "certs"), net.Address("p1")+":8481"
 	run(t, r.ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
-	r.provider = start(t, r.ctx, r.spec("p1", "provider", "--listen", provider, "--certs", filepath.Join(certs, "p1"),
-		"--admin", net.Address("p1")+":8480", "--bootstrap"))
+	r.startProvider()
 	config := filepath.Join(r.dir, "gateway.yaml")
 	r.must(os.WriteFile(config, fmt.Appendf(nil, "log_budget: 32M\nepoch_bytes: 8M\npair: {timeout: %v}\n", *pairTimeout), 0o600))
 	member := func(name string) *pairMember {
@@ -79,6 +78,14 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 	r.a.start()
 	r.a.await(api.PairPrimary, api.PairSingle)
 	return r
+}
+
+// startProvider starts the provider, unless it is running.
+func (r *pairRig) startProvider() {
+	if at := r.net.Address("p1"); r.provider == nil || !r.provider.Alive() {
+		r.provider = start(r.t, r.ctx, r.spec("p1", "provider", "--listen", at+":8481", "--certs", filepath.Join(r.dir, "certs", "p1"),
+			"--admin", at+":8480", "--bootstrap"))
+	}
 }
 
 func (r *pairRig) spec(name string, args ...string) harness.Spec {

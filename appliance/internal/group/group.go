@@ -198,6 +198,13 @@ func (g *Group) startShipper() error {
 	})
 	g.Shipper.SetSensitivity(chosen.Sensitivities())
 	g.closing.Run("shipper", func(ctx context.Context) {
+		if g.Proc.MayReplicate != nil {
+			select {
+			case <-g.Proc.MayReplicate:
+			case <-ctx.Done():
+				return
+			}
+		}
 		if err := g.Shipper.Run(ctx); err != nil {
 			g.shipperEnded(err)
 		}

@@ -18,6 +18,9 @@ import (
 // addressHookName is the hook that moves the service address in a routed network.
 const addressHookName = "service-address"
 
+// GroupsDir is the directory of the groups, relative to the data directory.
+const GroupsDir = "groups"
+
 // Dir returns the directory of a gateway's own state in a pair.
 func Dir(data string) string { return filepath.Join(data, daemon.PairDir) }
 
@@ -26,6 +29,7 @@ func Options(cfg config.Config, version string, log *slog.Logger, event func(lev
 	name, _ := os.Hostname() // the status also shows the link address
 	return pair.Options{
 		Data: cfg.Data, Dir: Dir(cfg.Data), IsLocal: daemon.IsLocal, Providers: cfg.Providers,
+		Groups: GroupsDir, CheckStart: func() error { return checkStart(cfg) },
 		Certs: func() string { return daemon.GatewayCertsDir(cfg) },
 		Name:  name, Version: version, Settings: func() map[string]string { return settingDigests(cfg) },
 		Timeout: time.Duration(cfg.Pair.Timeout), ResyncRate: int64(cfg.Pair.ResyncRate), VerifyEvery: time.Duration(cfg.ScrubEvery),

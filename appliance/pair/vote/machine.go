@@ -25,6 +25,10 @@ type Machine struct {
 	linked  bool
 	ended   bool // after Exit or Shutdown, events have no effect
 
+	opening  bool // the gateway is starting, so the partner must keep its copy
+	resting  bool // a start has failed, and the next one waits for Retry
+	tolerant bool // groups that do not open no longer fail a start
+
 	delay   time.Duration // Step.AskAfter for a machine that asks for the next generation
 	resync  uint64        // ID of the running resync; 0: none
 	resyncs uint64        // the last ID that was used
@@ -73,7 +77,7 @@ func (m *Machine) handle(event func(*Step)) (s Step) {
 	if m.ended {
 		return s
 	}
-	before, ballot := m.own, m.ballot()
+	before, ballot := m.status(), m.ballot()
 	event(&s)
 	for last := (Status{}); !m.ended && last != m.own; {
 		last = m.own
@@ -82,13 +86,20 @@ func (m *Machine) handle(event func(*Step)) (s Step) {
 	if m.own.Record != before.Record {
 		s.Save = new(m.own.Record)
 	}
-	if m.linked && (m.own != before || s.Send != nil) {
-		s.Send = new(m.own)
+	if m.linked && (m.status() != before || s.Send != nil) {
+		s.Send = new(m.status())
 	}
 	if m.ballot() != ballot || s.Ask != nil {
 		m.ask(&s)
 	}
 	return s
+}
+
+// status returns the message for the partner.
+func (m *Machine) status() Status {
+	own := m.own
+	own.Serving, own.TakesBack = own.Serving && !m.opening, true
+	return own
 }
 
 // ballot returns the ballot that the machine needs or must keep, or zero.
@@ -272,6 +283,8 @@ func (m *Machine) Force() (Step, error) {
 		return Step{}, ErrRemoved
 	case m.own.State == Resyncing:
 		return Step{}, ErrIncomplete
+	case m.resting:
+		return m.Retry(true), nil
 	case m.own.State == Alone:
 		return Step{}, ErrServing
 	case m.own.InSync || m.partner.State.mayServe():
@@ -279,6 +292,7 @@ func (m *Machine) Force() (Step, error) {
 	}
 	return m.handle(func(s *Step) {
 		m.becomeAlone(s, max(m.own.Generation, m.own.Outranked, m.partner.Generation)+byForce)
+		m.own.Basis = 0
 	}), nil
 }
 
@@ -292,7 +306,7 @@ func (m *Machine) Remove() (Step, error) {
 		return Step{}, ErrRemoved
 	case !m.own.Serving:
 		return Step{}, ErrNotPrimary
-	case m.undecided():
+	case m.undecided() || m.opening:
 		return Step{}, ErrNotInSync
 	}
 	return m.handle(func(*Step) { m.own.Removing = true }), nil

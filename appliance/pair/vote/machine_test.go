@@ -18,7 +18,7 @@ func TestPlannedSwitchCopiesOnlyTheDirtyMap(t *testing.T) {
 		if !slices.Equal(takeover.Actions, []Action{StopMirror, StartGateway}) {
 			t.Fatalf("the secondary does %q", takeover.Actions)
 		}
-		if s := b.Receive(*a.Receive(*takeover.Send).Send); s.Resync == 0 || s.Full == clean {
+		if s := b.Receive(*a.Receive(*b.Opened().Send).Send); s.Resync == 0 || s.Full == clean {
 			t.Errorf("clean %v: %+v", clean, s)
 		}
 	}
@@ -70,6 +70,24 @@ func TestThirdMachineDoesNotYieldForThePartner(t *testing.T) {
 	}
 }
 
+// Release 0.3.0 would never take the role back. It keeps its copy, and takes over once it is updated.
+func TestRoleIsNotHandedBackToAnOldRelease(t *testing.T) {
+	w := pairedWorld(noFlaw)
+	a, b := &w.members[0].m, &w.members[1].m
+	updated := *a.Yield(true).Send
+	old := updated
+	old.TakesBack = false
+	if s := b.Receive(old); s.Send.Serving || b.Accepts(1) {
+		t.Fatalf("the partner would give up its copy: %+v", s.Send)
+	}
+	if s := b.Failed(1); s.Save.State != Alone || len(s.Actions) > 0 {
+		t.Fatalf("%+v", s)
+	}
+	if s := a.Receive(*b.Receive(updated).Send); !slices.Equal(s.Actions, []Action{StartGateway}) {
+		t.Errorf("the updated partner does %q", s.Actions)
+	}
+}
+
 func TestForce(t *testing.T) {
 	w := pairedWorld(noFlaw)
 	joining, _ := Start(Join(Copy{3}))
@@ -115,8 +133,11 @@ func TestStoredRecord(t *testing.T) {
 	const stored = `{"copy":"01000000-0000-0000-0000-000000000000","partner":"02000000-0000-0000-0000-000000000000",` +
 		`"state":"stale","generation":4,"count":9,"mirrored":4,"outranked":5}`
 	var r Record
-	if err := json.Unmarshal([]byte(stored), &r); err != nil || r != (Record{Copy{1}, Copy{2}, Stale, 4, 9, 4, 5}) || r.Check() != nil {
+	if err := json.Unmarshal([]byte(stored), &r); err != nil || r != (Record{Copy{1}, Copy{2}, Stale, 4, 9, 4, 5, 0, 0}) || r.Check() != nil {
 		t.Errorf("%+v, %v", r, err)
+	}
+	if err := json.Unmarshal([]byte(`{"basis":2,"defects":1}`), &r); err != nil || r.basis() != 2 || !r.handedBack() || r.Check() != nil {
+		t.Errorf("a role that was handed back: %+v, %v", r, err)
 	}
 	for _, bad := range []Record{
 		{}, {Copy: Copy{1}, State: "primary", Generation: 1}, {Copy: Copy{1}, State: Alone}, {Copy: Copy{1}, State: Paired, Generation: 2},

@@ -38,15 +38,21 @@ type Record struct {
 	Mirrored uint64 `json:"mirrored,omitzero"`
 	// Outranked is the highest generation that has made this copy Stale or Diverged.
 	Outranked uint64 `json:"outranked,omitzero"`
+	// Basis is not 0 if the copy has got the primary's role, and has not used it. The copy has the acknowledged writes of that generation
+	// and no others.
+	Basis uint64 `json:"basis,omitzero"`
+	// Defects is the number of groups that did not open at the latest start with a Basis, or Unusable.
+	Defects int `json:"defects,omitzero"`
 }
 
 // Status is the only message between the two machines.
 type Status struct {
 	Record
-	Serving   bool `json:"serving,omitzero"`   // runs the gateway
-	Mirroring bool `json:"mirroring,omitzero"` // accepts the mirror's data connections on this link
-	InSync    bool `json:"in_sync,omitzero"`   // became Paired on this link
-	Removing  bool `json:"removing,omitzero"`  // asks the secondary to yield, so that the pair can be removed
+	Serving   bool `json:"serving,omitzero"`    // runs the gateway, with its groups and listeners open
+	Mirroring bool `json:"mirroring,omitzero"`  // accepts the mirror's data connections on this link
+	InSync    bool `json:"in_sync,omitzero"`    // became Paired on this link
+	Removing  bool `json:"removing,omitzero"`   // asks the secondary to yield, so that the pair can be removed
+	TakesBack bool `json:"takes_back,omitzero"` // knows the rules for handing the role back, which release 0.3.0 does not
 }
 
 // Ballot is a copy's claim to a generation. The witness grants each generation to one copy, and none below its latest ballot.
@@ -86,6 +92,8 @@ func (r Record) Check() error {
 		return fmt.Errorf("invalid copy ID %s", r.Copy)
 	case r.Generation == 0 && r.State != Resyncing, max(r.Generation, r.Outranked) > maxGeneration:
 		return fmt.Errorf("invalid generation %d in state %s", max(r.Generation, r.Outranked), r.State)
+	case r.Basis > r.Generation, r.Defects < 0, r.Defects > 0 && r.Basis == 0:
+		return fmt.Errorf("%d defects and the basis %d in generation %d", r.Defects, r.Basis, r.Generation)
 	case r.Partner.IsZero() && (r.State == Paired || r.State == Stale):
 		return fmt.Errorf("state %s without a partner", r.State)
 	}

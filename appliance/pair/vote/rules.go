@@ -31,8 +31,11 @@ func (m *Machine) whileAlone(s *Step, p Status) {
 	switch {
 	case p.Generation > own.Generation || tied:
 		m.stepDown(s, p.Generation)
+	case m.resting:
+		m.whileResting(s, p)
 	case !own.Serving:
 		m.startGateway(s)
+	case m.opening:
 	case m.resync == 0 && p.State == Resyncing && p.Mirroring && p.Generation == own.Generation:
 		m.resyncs++
 		m.resync = m.resyncs
@@ -85,12 +88,15 @@ func (m *Machine) whileBehind(s *Step, p Status) {
 		s.Actions = append(s.Actions, Dissolve)
 	case p.State == Alone && p.Serving && p.Generation >= own.Generation && !own.Mirroring:
 		m.own.State, m.own.Partner, m.own.Generation = Resyncing, p.Copy, p.Generation
+		m.own.Basis, m.own.Defects = 0, 0
 		m.own.Count++
 		m.own.Mirroring = true
 		s.Actions = append(s.Actions, ServeMirror)
 	case own.Mirroring && p.InSync && p.Generation == own.Generation+1:
 		m.own.State, m.own.Generation, m.own.Mirrored, m.own.Count = Paired, p.Generation, p.Generation, p.Count
 		m.own.InSync = true
+	case own.State == Stale && p.handedBack() && own.canReplace(p.Record):
+		m.becomeAlone(s, p.Generation+byYield)
 	case own.State == Stale && m.bothYielded(p):
 		m.becomeAlone(s, own.Generation+byYield)
 	}
@@ -103,7 +109,7 @@ func (m *Machine) bothYielded(p Status) bool {
 	case p.Copy != own.Partner || own.Outranked > own.Generation+byVote: // a later generation was used, and its writes are elsewhere
 		return false
 	case p.State == Stale:
-		return own.ranksAbove(p.Record)
+		return own.ranksAbove(p.Record) && !(own.handedBack() && p.canReplace(own.Record))
 	case p.State == Resyncing:
 		return p.Generation < own.Generation && !p.Mirroring // while it mirrors, it may still receive this machine's Paired record
 	}
@@ -111,6 +117,9 @@ func (m *Machine) bothYielded(p Status) bool {
 }
 
 func (m *Machine) becomeAlone(s *Step, generation uint64) {
+	if !m.own.Serving {
+		m.own.Basis, m.own.Defects, m.tolerant = m.own.basis(), 0, false
+	}
 	m.own.State, m.own.Generation, m.own.Mirrored, m.own.InSync = Alone, generation, 0, false
 	if m.own.Serving {
 		m.detach(s)
@@ -122,11 +131,12 @@ func (m *Machine) becomeAlone(s *Step, generation uint64) {
 
 // stepDown gives up the claim to the role. by is the generation that outranks the machine, or 0 if it yields.
 func (m *Machine) stepDown(s *Step, by uint64) {
-	if m.own.State == Alone {
+	if m.own.State == Alone && m.own.Basis == 0 {
 		m.own.State = Diverged
 	} else {
 		m.own.State = Stale
 	}
+	m.own.Defects, m.resting = 0, false
 	m.own.Outranked, m.own.InSync = max(m.own.Outranked, by), false
 	m.stopMirror(s)
 	if m.own.Serving {
@@ -136,8 +146,8 @@ func (m *Machine) stepDown(s *Step, by uint64) {
 }
 
 func (m *Machine) startGateway(s *Step) {
-	if !m.own.Serving {
-		m.own.Serving, m.base = true, baseline{}
+	if !m.own.Serving && !m.resting {
+		m.own.Serving, m.opening, m.base = true, true, baseline{}
 		s.Actions = append(s.Actions, StartGateway)
 	}
 }

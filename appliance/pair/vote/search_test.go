@@ -78,6 +78,35 @@ func TestEveryOrderOfEvents(t *testing.T) {
 	}
 }
 
+// brokenWorld is a pair in sync whose members would have the given defects at their next start.
+func brokenWorld(f flaw, primary, secondary int) world {
+	w := pairedWorld(f)
+	w.members[0].defects, w.members[1].defects = primary, secondary
+	return w
+}
+
+// Whichever copies have defects, the better one is served and is not given up, and a defect of both does not stop the pair.
+//
+//weir:no-race
+func TestEveryOrderOfFailedStarts(t *testing.T) {
+	faults := 2
+	if testing.Short() {
+		faults = 1
+	}
+	for _, defects := range [][2]int{{0, 1}, {0, Unusable}, {1, 0}, {1, 1}, {2, 1}, {1, Unusable}} {
+		states, violation := search(brokenWorld(noFlaw, defects[0], defects[1]), faults, true)
+		if violation != "" {
+			t.Fatalf("defects %v:\n%s", defects, violation)
+		}
+		t.Logf("defects %v: %d states with up to %d faults", defects, states, faults)
+	}
+	for _, f := range []flaw{defectsIgnored, earlyReply} {
+		if _, violation := search(brokenWorld(f, 0, 1), 1, false); violation == "" {
+			t.Errorf("no violation although %s", f)
+		}
+	}
+}
+
 var flaws = []flaw{yieldNotDurable, secondaryFirst, grantsTwice, aloneWithoutVote, uncleanStopHidden}
 
 //weir:no-race

@@ -76,7 +76,7 @@ func (s *simulation) rollBack(i int) {
 	x, other := &s.members[i], &s.members[1-i]
 	old := s.snapshots[i][s.rng.IntN(len(s.snapshots[i]))]
 	older := old.Generation < other.saved.Generation || old.State == Paired && old.Generation == other.saved.Generation && old.Count < other.saved.Count
-	if !other.complete || !other.saved.State.mayServe() || !older || old.Mirrored == other.m.base.mirrored && old.Count >= other.m.base.count {
+	if x.defects+other.defects+other.saved.Defects > 0 || !other.complete || !other.saved.State.mayServe() || !older || old.Mirrored == other.m.base.mirrored && old.Count >= other.m.base.count {
 		return
 	}
 	s.do(move{"is rolled back", i, true, func(w *world, i int) {
@@ -94,7 +94,7 @@ func (s *simulation) rollBack(i int) {
 // replace empties a machine whose partner has the writes, and joins it again.
 func (s *simulation) replace(i int) {
 	other := &s.members[1-i]
-	if other.saved.State != Alone || other.copied || s.copies == 255 {
+	if other.saved.State != Alone || other.saved.Basis != 0 || other.copied || s.copies == 255 {
 		return
 	}
 	s.copies++
@@ -109,7 +109,7 @@ func (s *simulation) replace(i int) {
 // force switches off the partner of a machine that has all writes, and forces that machine. The partner returns when the link works.
 func (s *simulation) force(i int) {
 	x := &s.members[i]
-	if !x.running || !x.complete || x.linked {
+	if x.defects > 0 || !x.running || !x.complete || x.linked {
 		return
 	}
 	s.do(move{"is forced", i, true, func(w *world, i int) {

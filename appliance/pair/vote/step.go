@@ -33,6 +33,7 @@ type Action string
 // The actions of a Step.
 const (
 	// StartGateway begins to start the gateway, with an empty dirty map, and to take the service address. Syncs do not wait for the partner.
+	// The caller reports the outcome with Opened or Failed.
 	StartGateway Action = "start gateway"
 	// GoAlone detaches the mirror, cancels a resync, and releases the syncs that wait for the partner. Nothing else may release them.
 	GoAlone Action = "go alone"

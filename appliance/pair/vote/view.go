@@ -7,6 +7,7 @@ type View struct {
 	Mirroring  bool    // the machine is the secondary, and accepts the mirror's data connections
 	InSync     bool    // the pair has been Paired without interruption on the current link
 	NeedsLease bool    // reads and the service address depend on the Lease
+	Resting    bool    // the gateway has failed to start, and waits for the partner or for Retry
 	Linked     bool    // there is a control connection
 	Partner    *Status // the latest message on the current link; nil: none
 	Reason     string  // why no writes are acknowledged here, and what to do; empty for a working primary or secondary
@@ -15,7 +16,7 @@ type View struct {
 // View returns the current state.
 func (m *Machine) View() View {
 	own := m.own
-	v := View{Record: own.Record, Serving: own.Serving, Mirroring: own.Mirroring, InSync: own.InSync, Linked: m.linked, Reason: m.reason()}
+	v := View{Record: own.Record, Serving: own.Serving, Mirroring: own.Mirroring, InSync: own.InSync, Linked: m.linked, Resting: m.resting, Reason: m.reason()}
 	v.NeedsLease = own.Serving && own.State == Paired
 	if m.partner != (Status{}) {
 		v.Partner = new(m.partner)
@@ -31,6 +32,12 @@ func (m *Machine) reason() string {
 			"If neither can return and the partner is switched off, run:" + force
 	case own.Serving || own.Mirroring:
 		return ""
+	case m.resting:
+		return "This gateway cannot serve its copy, so it waits for its partner, whose copy is unchanged. Start the partner, or remove the " +
+			"cause here. If the partner runs release 0.3.0, update it. If it is lost for good, start with the groups that open:" + force
+	case own.handedBack():
+		return "This gateway cannot serve its copy, and has handed the hosts back to its partner. If the partner is lost for good and you " +
+			"accept the loss of its later writes, run:" + force
 	case own.State == Stale:
 		return "This copy may lack writes that the partner has acknowledged, so it waits for the partner. " +
 			"If the partner is lost for good and you accept the loss of those writes, run:" + force

@@ -15,6 +15,8 @@ const (
 	grantsTwice       flaw = "the witness grants a generation twice"
 	aloneWithoutVote  flaw = "the primary releases its syncs when the link breaks"
 	uncleanStopHidden flaw = "a stop with unsynced writes is reported as clean"
+	defectsIgnored    flaw = "a gateway reports that it is open although groups have failed"
+	earlyReply        flaw = "a gateway on probation answers hosts"
 )
 
 // syncMode says what a gateway's syncs wait for.
@@ -33,10 +35,12 @@ const maxQueue = 12
 type member struct {
 	saved    Record
 	complete bool // the disk has every acknowledged write
+	defects  int  // groups that would not open, or Unusable; a resync copies the primary's
 
 	running  bool
 	m        Machine
 	gateway  bool
+	starting bool // the gateway has not reported Opened or Failed
 	mode     syncMode
 	mirror   bool   // accepts data connections
 	resync   uint64 // the running resync
@@ -101,7 +105,7 @@ func (w *world) run(i int, s Step) {
 				w.failf("started a gateway while it ran one or served the mirror")
 			}
 			x.gateway, x.mode, x.mapValid = true, ownDisk, w.identical
-			other.mapValid, w.identical = false, false
+			other.mapValid, w.identical, x.starting = false, false, true
 		case GoAlone:
 			x.mode, x.resync, x.copied = ownDisk, 0, false
 		case StartResync:
@@ -115,6 +119,9 @@ func (w *world) run(i int, s Step) {
 			}
 			if x.complete && !other.complete {
 				w.failf("lost acknowledged writes: the only complete copy is overwritten")
+			}
+			if x.complete && other.starting && w.intact {
+				w.failf("a complete copy is given up for a gateway that has not started")
 			}
 			x.mirror, x.complete = true, false
 		case StopMirror:
@@ -138,7 +145,7 @@ func (w *world) run(i int, s Step) {
 
 func (w *world) stop(i int) {
 	x := &w.members[i]
-	*x = member{saved: x.saved, complete: x.complete}
+	*x = member{saved: x.saved, complete: x.complete, defects: x.defects}
 	w.intact = false
 }
 
@@ -147,7 +154,7 @@ func (w *world) mirrors(i int) bool { return w.intact && w.members[1-i].mirror }
 
 func (w *world) acknowledges(i int) bool {
 	x := &w.members[i]
-	return x.gateway && (x.mode == ownDisk || x.mode == bothDisks && w.mirrors(i))
+	return x.gateway && (!x.starting || w.flaw == earlyReply) && (x.mode == ownDisk || x.mode == bothDisks && w.mirrors(i))
 }
 
 // apply makes a move. Hosts write all the time, so every gateway that can then acknowledges a write.
@@ -186,6 +193,11 @@ func (w *world) progress() (l []move) {
 		add(i == 0 && x.running && other.running && !x.linked && !other.linked, "connects", connect)
 		add(x.resync != 0 && !x.copied && w.mirrors(i), "finishes copying", finishCopy)
 		add(x.copied, "reports the resync", reportResync)
+	}
+	for i := range w.members {
+		if x := &w.members[i]; x.starting {
+			l = append(l, move{"finishes its start", i, false, finishStart})
+		}
 	}
 	return l
 }
@@ -226,10 +238,14 @@ func (w *world) disturbances() (l []move) {
 		}
 		add(true, "crashes", (*world).stop)
 		add(true, "shuts down", shutDown)
-		add(x.gateway, "yields", func(w *world, i int) { w.run(i, w.members[i].m.Yield(w.stopGateway(i, true))) })
-		add(x.gateway, "yields with unsynced writes", func(w *world, i int) { w.run(i, w.members[i].m.Yield(w.stopGateway(i, false))) })
+		serves := x.gateway && !x.starting
+		canBreak := x.starting && x.saved.Basis != 0 && x.defects == 0
+		add(canBreak, "cannot start", func(w *world, i int) { w.members[i].defects = Unusable })
+		add(x.m.resting, "stops waiting", func(w *world, i int) { w.run(i, w.members[i].m.Retry(true)) })
+		add(serves, "yields", func(w *world, i int) { w.run(i, w.members[i].m.Yield(w.stopGateway(i, true))) })
+		add(serves, "yields with unsynced writes", func(w *world, i int) { w.run(i, w.members[i].m.Yield(w.stopGateway(i, false))) })
 		add(x.gateway && x.m.own.InSync, "ticks", tick)
-		add(x.gateway && x.saved.State != Single, "removes the pair", remove)
+		add(serves && x.saved.State != Single, "removes the pair", remove)
 		add(i == 0 && w.intact, "loses the link", func(w *world, _ int) { w.intact = false })
 	}
 	return l
@@ -240,6 +256,27 @@ func start(w *world, i int) {
 	w.members[i].running, w.members[i].m = true, *m
 	w.run(i, s)
 }
+
+func finishStart(w *world, i int) {
+	x, other := &w.members[i], &w.members[1-i]
+	x.starting = false
+	if !x.m.Accepts(x.defects) && w.flaw != defectsIgnored {
+		defects := x.defects
+		if defects == Unusable && (other.defects == Unusable || !other.isCandidate()) {
+			x.defects = 0 // nothing can serve until an operator removes the cause
+		}
+		x.gateway = false
+		w.run(i, x.m.Failed(defects))
+		return
+	}
+	if other.isCandidate() && other.defects < x.defects && !x.m.tolerant && x.m.partner.Defects != Unusable {
+		w.failf("%c serves with %d defects, although the other copy is complete and has %d", 'a'+i, x.defects, other.defects)
+	}
+	w.run(i, x.m.Opened())
+}
+
+// isCandidate reports whether the member has every acknowledged write, and knows that its copy is consistent.
+func (x *member) isCandidate() bool { return x.complete && x.saved.State != Resyncing }
 
 func connect(w *world, _ int) {
 	w.intact = true
@@ -271,6 +308,7 @@ func noticeLinkDown(w *world, i int) {
 func finishCopy(w *world, i int) {
 	x, other := &w.members[i], &w.members[1-i]
 	x.copied, x.mode, x.mapValid, other.complete = true, bothDisks, true, x.complete
+	other.defects = x.defects
 	if w.flaw == secondaryFirst {
 		p := x.m.own
 		p.State, p.Generation, p.Partner, p.InSync = Paired, p.Generation+1, other.saved.Copy, true
@@ -303,7 +341,7 @@ func remove(w *world, i int) {
 func (w *world) stopGateway(i int, inOrder bool) (clean bool) {
 	x := &w.members[i]
 	w.identical = inOrder && x.mode == bothDisks && w.mirrors(i)
-	x.gateway = false
+	x.gateway, x.starting = false, false
 	return w.identical || w.flaw == uncleanStopHidden
 }
 
@@ -327,6 +365,11 @@ func (w *world) settled() bool {
 func (w *world) settle() {
 	for range 200 {
 		l := w.progress()
+		for i := range w.members {
+			if w.members[i].m.resting && len(l) == 0 {
+				l = append(l, move{"tries again", i, false, func(w *world, i int) { w.run(i, w.members[i].m.Retry(false)) }})
+			}
+		}
 		if len(l) == 0 {
 			return
 		}

@@ -21,7 +21,7 @@ func switchCommand() *cobra.Command {
 		Use: "switch", Short: "Make the secondary the primary", Args: cobra.NoArgs,
 		Long: "Run it on the primary. Hosts pause briefly and reconnect, and no write is lost. The command returns when the\n" +
 			"gateways have exchanged their roles and are in sync again. It is refused while they are not in sync, while a job is\n" +
-			"running, and if the secondary runs an older release.",
+			"running, and if the secondary could not start or runs an older release.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Pair, error) {
 			before, err := client.Do(c.Context(), d, calls.SwitchPair, calls.None{})
 			if err != nil {
@@ -46,7 +46,7 @@ func awaitSwitch(ctx context.Context, r *cli.Remote, before api.Pair) (api.Pair,
 	case err != nil:
 		return api.Pair{}, api.Advise(fmt.Errorf("the switch has begun, and the gateways are not in sync again yet: %w", err), "%s", advice)
 	case primaryOf(*st.Pair) == primaryOf(before):
-		return *st.Pair, api.Advise(fmt.Errorf("%w: the secondary was lost during the switch, so the primary keeps serving hosts; no write is lost", api.ErrConflict), "%s", advice)
+		return *st.Pair, api.Advise(fmt.Errorf("%w: the secondary could not start or was lost during the switch, so the primary keeps serving hosts; no write is lost", api.ErrConflict), "%s", advice)
 	}
 	return *st.Pair, nil
 }

@@ -1,0 +1,101 @@
+package pair
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/mirror"
+)
+
+const (
+	lossWait        = 5 * time.Minute // how long a damaged block waits for the partner, which is enough for a reboot
+	attachWait      = 5 * time.Second // how long after a takeover a damaged read waits for the mirror
+	repairEventsGap = time.Minute     // between two events about the same file
+	lostMax         = 32              // entries of state.Lost, which must fit the state file
+)
+
+// rescue runs before a resync changes the secondary. It fetches or sets aside the data that only the secondary still has.
+func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway) error {
+	if err := g.CheckLogs(ctx); err != nil {
+		return err
+	}
+	st := s.seen.Load().state
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(st.Lost, g.FailedGroups())))) {
+		kept, err := l.Keep(dir)
+		if err != nil {
+			return err
+		}
+		if kept != "" {
+			s.opt.Event("warning", "pair.kept", fmt.Sprintf("this gateway has lost data in %s, so the copy of %s was kept as %s in its data directory; see %s",
+				dir, st.Partner.Name, kept, api.RunbookOf(api.RuleNotPaired)))
+		}
+	}
+	if len(st.Lost) > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.state.Lost = slices.DeleteFunc(slices.Clone(s.state.Lost), func(dir string) bool { return slices.Contains(st.Lost, dir) })
+		s.mustSave()
+		s.publish()
+	}
+	return nil
+}
+
+// noteLost durably adds directories to state.Lost. The caller holds the mutex.
+func (s *Supervisor) noteLost(dirs ...string) {
+	for _, dir := range dirs {
+		if s.state.hasPartner() && len(s.state.Lost) < lostMax && !slices.Contains(s.state.Lost, dir) {
+			s.state.Lost = append(slices.Clip(s.state.Lost), dir)
+			s.mustSave()
+			s.publish()
+		}
+	}
+}
+
+// postponeLoss implements mirror.Options.PostponeLoss.
+func (s *Supervisor) postponeLoss(path string, canWait bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.state.hasPartner() {
+		return false
+	}
+	dir := filepath.Dir(path)
+	if s.lossDeadline.IsZero() {
+		s.lossDeadline = time.Now().Add(lossWait)
+		s.opt.Event("warning", "pair.awaited", fmt.Sprintf("a block in %s is damaged, and %s may have a good copy; start that gateway, because the block "+
+			"is given up after at most %v", dir, s.state.Partner.Name, lossWait))
+	}
+	if canWait && time.Now().Before(s.lossDeadline) {
+		return true
+	}
+	s.noteLost(dir)
+	return false
+}
+
+// awaitMirror implements mirror.Options.AwaitLink. Hosts reconnect after a switch before the former primary is attached.
+func (s *Supervisor) awaitMirror() {
+	for ; ; time.Sleep(leasePoll) {
+		seen := s.seen.Load()
+		if seen.session == nil || seen.mirror != nil && seen.mirror.link.Load() != nil || !seen.turn.isStarted() || time.Since(seen.turn.startedAt) > attachWait {
+			return
+		}
+	}
+}
+
+// repairReporter returns a function for mirror.Options.Repaired.
+func (s *Supervisor) repairReporter() func(path string) {
+	var mu sync.Mutex
+	reported := make(map[string]time.Time)
+	return func(path string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(reported[path]) > repairEventsGap {
+			reported[path] = time.Now()
+			s.opt.Event("warning", "pair.repaired", filepath.Join(s.opt.Data, path)+" was damaged, and was repaired from the other gateway; check this gateway's disk")
+		}
+	}
+}

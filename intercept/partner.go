@@ -1,0 +1,130 @@
+package intercept
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/checkpoint"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/wal"
+)
+
+// errAwaitsPartner postpones the destaging of a damaged block.
+var errAwaitsPartner = errors.New("a block is damaged, and the other gateway of the pair, which may have a good copy, is not connected yet")
+
+// postponeLoss reports whether a damaged block of b's volume must not be given up yet. Waiting keeps the log from being freed, so it
+// ends well before hosts would have to wait too.
+func (c *contentReader) postponeLoss(b *base) bool {
+	f, ok := b.file.(wal.MirroredFile)
+	used, budget := c.log.Used()
+	return ok && f.PostponeLoss(used < budget/2)
+}
+
+// repairFromPartner replaces each damaged block that overlaps n bytes at off with the partner's, if that matches the block's leaf. It
+// reports whether the partner has answered. The blocks must not be destaged meanwhile.
+func (b *base) repairFromPartner(off int64, n int) bool {
+	f, ok := b.file.(wal.MirroredFile)
+	if !ok {
+		return false
+	}
+	first := off / leaf.BlockSize
+	entries := make([]leaf.Entry, alignUp(off+int64(n))/leaf.BlockSize-first)
+	theirs, ours := make([]byte, len(entries)*leaf.BlockSize), make([]byte, leaf.BlockSize)
+	if !f.ReadPartner(theirs, first*leaf.BlockSize) || b.leaves.Load(entries, first) != nil {
+		return false
+	}
+	for i, e := range entries {
+		block, at := theirs[i*leaf.BlockSize:][:leaf.BlockSize], (first+int64(i))*leaf.BlockSize
+		if !e.Known || !e.Matches(leaf.Of(block)) || b.readBlocks(ours, at) == nil && e.Matches(leaf.Of(ours)) {
+			continue
+		}
+		if size := b.size.Load(); size > at {
+			block = block[:min(leaf.BlockSize, size-at)]
+		}
+		if f.Repair(block, at) != nil {
+			break
+		}
+	}
+	return true
+}
+
+// CheckLog reads all writes that are not destaged, which repairs the damaged ones from the partner. A pair calls it before a resync
+// overwrites the partner's log.
+func (g *Group) CheckLog(ctx context.Context) error {
+	st := g.stacks.pin()
+	defer g.stacks.unpin(st)
+	buf := make([]byte, repairStep)
+	for _, b := range g.bases.all() {
+		for _, l := range st.layers {
+			written := l.volume(b.number)
+			if written == nil {
+				continue
+			}
+			for _, e := range written.get().Append(nil, 0, 1<<62) {
+				for at := e.Off; !e.Zero() && at < e.End() && ctx.Err() == nil; at += repairStep {
+					part := e.Clip(at, at+repairStep)
+					if g.content.readEntry(part, buf[:part.Len]) != nil {
+						g.dir.damage.suspect(b.number, part.Off, int64(part.Len))
+					}
+				}
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// CheckFile verifies n bytes at off of the named file in the group's directory, which repairs damaged blocks from the partner. A pair
+// calls it before a resync overwrites that range. It ignores files other than the content of bases and shadows.
+func (g *Group) CheckFile(name string, off, n int64) {
+	b := g.contentFiles()[filepath.Join(g.dir.path, name)]
+	if b == nil {
+		return
+	}
+	buf := make([]byte, min(n, baseReadMax))
+	for end := off + n; off < end; {
+		p := buf[:min(end-off, baseReadMax-off%baseReadMax)]
+		_ = b.read(p, off, nil) // the partner has no good copy of what remains damaged, and the next read or scrub reports it
+		off += int64(len(p))
+	}
+}
+
+// contentFiles returns the bases and the files of the shadows by their paths.
+func (g *Group) contentFiles() map[string]*base {
+	files := make(map[string]*base)
+	for _, b := range g.bases.all() {
+		raw, _ := baseNames(g.dir.path, b.id)
+		files[raw] = b
+	}
+	for _, s := range *g.shadows.chain.Load() {
+		s.mu.Lock()
+		for _, b := range s.files {
+			raw, _ := shadowNames(g.dir.path, s.id, b.id)
+			files[raw] = b
+		}
+		s.mu.Unlock()
+	}
+	return files
+}
+
+// MissingFile returns the path of a file that the open group uses, and that is no longer in its directory, or "" if there is none.
+func (g *Group) MissingFile() string {
+	for _, path := range g.essentialFiles() {
+		if _, err := g.dir.fs.Stat(path); errors.Is(err, fs.ErrNotExist) && slices.Contains(g.essentialFiles(), path) {
+			return path
+		}
+	}
+	return ""
+}
+
+// essentialFiles lists the files of the current content. The group removes a file only after it has left this list.
+func (g *Group) essentialFiles() []string {
+	paths := append(g.log.Files(), filepath.Join(g.dir.path, checkpoint.FileName))
+	for _, v := range g.Volumes() {
+		raw, leaves := baseNames(g.dir.path, v.id)
+		paths = append(paths, raw, leaves)
+	}
+	return paths
+}

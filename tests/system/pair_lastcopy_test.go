@@ -1,0 +1,324 @@
+package system
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	nbd "github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+var pairRelease = flag.String("pair-release", "", "the program that TestPairIsUpdated starts with, such as that of the last release; default: this build")
+
+// killBoth ends both gateways before either notices the other's end.
+func (r *pairRig) killBoth() {
+	r.a.signal(syscall.SIGSTOP)
+	r.b.kill()
+	r.a.kill()
+}
+
+// checkVolume fails at once if the volume v returns an error or other content.
+func (r *pairRig) checkVolume(want []byte) {
+	r.t.Helper()
+	got := make([]byte, len(want))
+	r.withVolume(func(c *nbd.Client) error {
+		err := nbdLost(c.ReadAt(got, 0))
+		if !errors.Is(err, errLost) {
+			r.must(err)
+		}
+		return err
+	})
+	if !bytes.Equal(got, want) {
+		r.t.Fatal("the volume has wrong data")
+	}
+}
+
+// checkProviderCatchesUp starts the provider, unless it is running, and compares its content with the pair's.
+func (r *pairRig) checkProviderCatchesUp() {
+	r.t.Helper()
+	r.startProvider()
+	testenv.Eventually(r.t, "everything is replicated", func() error {
+		primary, _ := r.paired()
+		_, err := primary.try("wait", "--all")
+		return err
+	})
+	r.onPrimary("verify")
+}
+
+func (m *pairMember) glob(pattern string) []string {
+	paths, err := filepath.Glob(filepath.Join(m.spec.Data, pattern))
+	m.rig.must(err)
+	return paths
+}
+
+func (m *pairMember) remove(dir string) { m.rig.must(os.RemoveAll(filepath.Join(m.spec.Data, dir))) }
+
+// awaitProblem waits until the gateway reports a problem with the text, and that no takeover is possible.
+func (m *pairMember) awaitProblem(text string) {
+	m.rig.t.Helper()
+	testenv.Eventually(m.rig.t, m.name+" reports "+text, func() error {
+		p, err := m.status()
+		if err == nil && (p.Takeover || !strings.Contains(fmt.Sprint(p.Problems), text)) {
+			return fmt.Errorf("%s: %v", p.Summary(), p.Problems)
+		}
+		return err
+	})
+}
+
+// flip changes one bit in the first place at which one of the files has the content.
+func (m *pairMember) flip(pattern string, content []byte) {
+	m.rig.t.Helper()
+	testenv.Until(m.rig.t, "the content is in "+pattern, func() bool {
+		for _, path := range m.glob(pattern) {
+			b, _ := os.ReadFile(path) // it may have been removed
+			if at := bytes.Index(b, content); at >= 0 {
+				f, err := os.OpenFile(path, os.O_WRONLY, 0)
+				m.rig.must(err)
+				_, err = f.WriteAt([]byte{b[at] ^ 1}, int64(at))
+				m.rig.must(errors.Join(err, f.Close()))
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// After a loss of power, the gateway that starts first has lost its groups. It wins the vote, and hands the role back.
+func TestPairKeepsTheOnlyCompleteCopy(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	r.must(r.provider.Stop())
+	want := r.fillVolume(1)
+	r.paired()
+	r.killBoth()
+	r.b.remove("groups")
+	r.startProvider()
+	r.b.start()
+	r.b.awaitProblem("the group's data is missing")
+	r.a.start()
+	r.checkVolume(want)
+	r.checkProviderCatchesUp()
+	r.checkEqual()
+}
+
+// A secondary whose port is taken reports that, and a switch is refused. If it gets the role anyway, it sends nothing to the provider
+// and hands the role back.
+//
+//weir:full-only
+func TestPairWithASecondaryThatCannotStart(t *testing.T) {
+	testenv.Need(t, "qemu-nbd")
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	primary, secondary := r.paired()
+	secondary.stop()
+	r.background(r.net.On(secondary.name, "qemu-nbd", "--persistent", "--format", "raw", "--bind", secondary.addr, "null-co://")...)
+	testenv.Until(t, "the port is taken", func() bool { return run(t, r.ctx, r.net.On(secondary.name, "ss", "-Htln", "sport = 10809")...) != "" })
+	secondary.start()
+	primary.awaitProblem("port for NBD")
+	if out, err := primary.try("pair", "switch"); err == nil {
+		t.Fatalf("the switch is not refused: %s", out)
+	}
+	r.must(r.net.Cut(r.ctx, primary.name, r.net.Address("p1")))
+	want := r.fillVolume(1)
+	r.paired()
+	primary.kill()
+	secondary.awaitProblem("cannot serve its copy")
+	r.repair()
+	r.checkVolume(want)
+	r.checkProviderCatchesUp()
+	r.checkReplicationContinued()
+}
+
+// A group that both gateways have lost does not stop the others. If only the primary has lost it, and has served hosts since, the
+// resync keeps the secondary's copy, and the runbook's steps bring it back.
+//
+//weir:full-only
+func TestPairWithALostGroup(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	for _, name := range []string{"broken", "intact"} {
+		r.onPrimary("group", "create", name)
+		r.onPrimary("volume", "create", name, "1M", "--group", name)
+	}
+	r.must(r.provider.Stop())
+	want := r.fillVolume(1)
+	r.paired()
+	r.killBoth()
+	r.a.remove("groups/broken")
+	r.b.remove("groups/broken")
+	r.repair()
+	r.checkVolume(want)
+
+	primary, secondary := r.paired()
+	secondary.stop()
+	primary.await(api.PairPrimary, api.PairAlone)
+	primary.stop()
+	primary.remove("groups/main")
+	r.repair()
+	r.paired()
+	kept := secondary.glob("groups/*+kept-*")
+	if len(kept) != 1 {
+		t.Fatalf("the secondary has kept %q", kept)
+	}
+	secondary.stop()
+	primary.await(api.PairPrimary, api.PairAlone)
+	primary.stop()
+	primary.remove("groups/main")
+	run(t, r.ctx, "cp", "-a", kept[0], filepath.Join(primary.spec.Data, "groups/main"))
+	r.repair()
+	r.checkVolume(want)
+	r.onPrimary("pair", "verify")
+}
+
+// Unsent blocks are damaged in the log and in the base of the gateway that takes over. It does not replicate them as lost, and fetches
+// them before the resync overwrites the good copies.
+//
+//weir:full-only
+func TestPairRepairsFromThePartner(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	r.must(r.provider.Stop())
+	want := r.fillVolume(1)
+	for range 10 { // pushes the rest of the volume out of the log
+		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(want[:4<<20], 0, true) })
+	}
+	copy(want, "only in the log")
+	for _, off := range []int64{0, 8192} {
+		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(want[off:][:4096], off, true) })
+	}
+	primary, secondary := r.paired()
+	secondary.flip("groups/main/log-*.seg", want[:4096])
+	secondary.flip("groups/main/base-*.raw", want[7<<20:][:4096])
+	primary.kill()
+	r.startProvider()
+	testenv.Until(t, "replication has met the damage", func() bool { return fileContains(secondary.spec.Log, "pair.awaited") })
+	r.must(r.provider.Stop())
+	primary.start()
+	r.paired()
+	r.checkVolume(want)
+	r.checkProviderCatchesUp()
+}
+
+// Both gateways are updated in turn, and each program has both roles while the other one is its partner.
+//
+//weir:full-only
+func TestPairIsUpdated(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	at := slices.Index(r.b.spec.Args, weirBinary)
+	for i, program := range []string{cmp.Or(*pairRelease, weirBinary), weirBinary} {
+		r.b.stop()
+		r.b.spec.Args[at] = program
+		r.b.start()
+		for j, end := range []func(*pairMember){(*pairMember).stop, (*pairMember).stop, (*pairMember).kill, (*pairMember).kill}[:4-3*i] {
+			want := r.fillVolume(byte(1 + 4*i + j))
+			primary, secondary := r.paired()
+			end(primary)
+			secondary.await(api.PairPrimary, api.PairAlone)
+			r.checkVolume(want)
+			primary.start()
+			r.onPrimary("pair", "verify")
+		}
+	}
+	r.checkProviderCatchesUp()
+}
+
+// background runs a program until the test ends, and returns its input and the file with its output.
+func (r *pairRig) background(words ...string) (input io.Writer, output string) {
+	log, err := os.CreateTemp(r.dir, "output")
+	r.must(err)
+	c := exec.CommandContext(r.ctx, words[0], words[1:]...)
+	c.Stdout, c.Stderr = log, log
+	input, err = c.StdinPipe()
+	r.must(errors.Join(err, c.Start(), log.Close()))
+	r.t.Cleanup(func() { _, _ = c.Process.Kill(), c.Wait() })
+	return input, log.Name()
+}
+
+func fileContains(path, text string) bool {
+	b, _ := os.ReadFile(path) // it may not exist yet
+	return bytes.Contains(b, []byte(text))
+}
+
+// QEMU waits for a reply when the primary loses power, so it has no timer. All machines drop the packets that connection tracking calls
+// invalid. Whether a wrong sequence number is invalid depends on the connection's random one, so the takeover is repeated.
+//
+//weir:full-only
+func TestPairServesQEMUBehindAFirewall(t *testing.T) {
+	testenv.Need(t, "qemu-io", "stdbuf", "ss")
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	const firewall = "add table inet f; add chain inet f in { type filter hook input priority 0; }; add rule inet f in ct state invalid drop"
+	for _, name := range pairMachines { // QEMU runs on the provider's machine
+		run(t, r.ctx, r.net.On(name, "nft", firewall)...)
+	}
+	options := regexp.MustCompile(`driver=nbd,[^'\s]*`).FindString(r.onPrimary("volume", "attach", "v"))
+	orders, output := r.background(r.net.On("p1", "stdbuf", "-oL", "qemu-io", "--image-opts", options)...)
+	var want []byte
+	write := func() (done func() bool) {
+		off, pattern := len(want), byte(1+len(want)/4096)
+		want = append(want, bytes.Repeat([]byte{pattern}, 4096)...)
+		_, err := fmt.Fprintf(orders, "write -P %d %d 4k\n", pattern, off)
+		r.must(err)
+		return func() bool { return fileContains(output, fmt.Sprintf("wrote 4096/4096 bytes at offset %d\n", off)) }
+	}
+	queued := func(machine, end string, column int) bool {
+		fields := strings.Fields(run(t, r.ctx, r.net.On(machine, "ss", "-Htn", "state", "established", end, pairNBD)...))
+		return len(fields) > column && fields[column] != "0"
+	}
+	for round := range 6 {
+		testenv.Progress(t, "takeover %d", round)
+		testenv.Until(t, "QEMU has written", write())
+		primary, _ := r.paired()
+		r.awaitConnectionIsKnown(primary)
+		primary.signal(syscall.SIGSTOP)
+		done := write()
+		testenv.Until(t, "the primary's kernel has acknowledged the request", func() bool {
+			return done() || queued(primary.name, "src", 0) && !queued("p1", "dst", 1)
+		})
+		r.powerOff(primary)
+		testenv.Until(t, "the waiting write completes", done)
+		r.repair()
+	}
+	_, err := fmt.Fprintln(orders, "quit")
+	r.must(err)
+	r.checkVolume(want)
+}
+
+// awaitConnectionIsKnown waits until the host's session has lasted for several heartbeats, which report it to the secondary.
+func (r *pairRig) awaitConnectionIsKnown(primary *pairMember) {
+	var last float64
+	beats := 0
+	testenv.Until(r.t, "the secondary knows the connection", func() bool {
+		if p, err := primary.status(); err == nil && p.RoundTripSeconds != last {
+			last = p.RoundTripSeconds
+			beats++
+		}
+		return beats > 4
+	})
+}
