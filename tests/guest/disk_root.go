@@ -34,13 +34,24 @@ var rootFiles = map[string]string{
 		"[ -z \"$router\" ] || ip route add default via $router\n",
 }
 
+// Fetch downloads what Build needs into cache. A test calls it before it enters a network namespace.
+func (d Disk) Fetch(ctx context.Context, cache string) error {
+	_, _, err := d.fetch(ctx, cache)
+	return err
+}
+
+func (d Disk) fetch(ctx context.Context, cache string) (base *Image, agent string, err error) {
+	base, err = Recipe{Kernel: Default.Kernel, Modules: slices.Concat(diskModules, d.Modules), Packages: []string{"busybox-static"}}.Prepare(ctx, cache)
+	if err != nil {
+		return nil, "", err
+	}
+	agent, err = guestAgent(ctx, cache)
+	return base, agent, err
+}
+
 // populate creates the content of the root file system in the new directory root.
 func (d Disk) populate(ctx context.Context, cache, root string) error {
-	base, err := Recipe{Kernel: Default.Kernel, Modules: slices.Concat(diskModules, d.Modules), Packages: []string{"busybox-static"}}.Prepare(ctx, cache)
-	if err != nil {
-		return err
-	}
-	agent, err := guestAgent(ctx, cache)
+	base, agent, err := d.fetch(ctx, cache)
 	if err != nil {
 		return err
 	}

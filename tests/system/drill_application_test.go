@@ -62,6 +62,9 @@ func inShopNetwork(t *testing.T) bool {
 	testenv.Need(t, append([]string{"ip", "/usr/bin/python3", "qemu-img"}, guest.DiskTools...)...)
 	testenv.NeedRoot(t, "create a network namespace")
 	if harness.InHub() == nil {
+		if err := (guest.Disk{}).Fetch(t.Context(), "../../build/guest"); err != nil {
+			t.Fatal(err)
+		}
 		inNetwork(t, nil)
 		return false
 	}
