@@ -11,5 +11,7 @@
 //  4. Record the REST API: gzip -9n < admin/openapi.json > admin/testdata/openapi-V.json.gz
 //  5. Copy the first three columns of the table in docs/metrics.md to admin/metrics/testdata/metrics-V.list.
 //  6. List each command with the flags of its help in cmd/weir/testdata/commands-V.list.
-//  7. Set the next version in appliance/version.go and in the Makefile, and start its section in CHANGELOG.md.
+//  7. Record a pair, a protected server and a bucket:
+//     go run ./tests/runner -full -run ^TestUpgrade ./tests/system -- -write-released V
+//  8. Set the next version in appliance/version.go and in the Makefile, and start its section in CHANGELOG.md.
 package compat

@@ -38,16 +38,9 @@ func TestRollingRestart(t *testing.T) {
 //
 //weir:full-only
 func TestRollingUpgrade(t *testing.T) {
-	testenv.Need(t, "git", "tar")
 	for _, release := range harness.Releases() {
 		t.Run(release.Version, func(t *testing.T) {
-			old, err := release.Build(testContext(t, 15*time.Minute), &progressLog{t: t, source: "go build"})
-			if errors.Is(err, harness.ErrNoHistory) {
-				testenv.Missing(t, "%v", err)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			old := releasedBinary(t, release)
 			t.Run("old gateway", func(t *testing.T) { rollingUpgrade(t, old, old) })
 			t.Run("new gateway", func(t *testing.T) { rollingUpgrade(t, old, weirBinary) })
 		})
