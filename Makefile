@@ -56,9 +56,10 @@ demo: build ## replicate a volume to a standby disk, and compare them byte by by
 packages: ## install the Debian packages that the tests need
 	tests/install.sh
 
-vet: ## run go vet and staticcheck on all code, tests included
+vet: ## run go vet and staticcheck on all code, tests included, and look for dead code
 	$(TOOL_GC) $(GO) vet ./...
 	$(TOOL_GC) $(GO) run $(STATICCHECK) ./...
+	GO=$(GO) tests/lint/deadcode.sh
 
 lint: vet ## also check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint

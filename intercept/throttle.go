@@ -135,7 +135,8 @@ type destageThrottle struct {
 	delayed     time.Time // when an acknowledgement was last delayed
 }
 
-// schedule spaces out acknowledgements. It holds the time at which the next one is due.
+// schedule spaces out acknowledgements. It holds the time at which the next one is due. A rate.Limiter does not fit here:
+// the rate changes with every write, and a token bucket would charge earlier writes again at the new rate.
 type schedule struct{ next time.Time }
 
 // take returns the delay, capped at most, for acknowledging n bytes at rate bytes per second. Idle time earns no credit.

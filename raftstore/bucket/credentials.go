@@ -26,11 +26,6 @@ type Credentials struct {
 	role credentials.Provider // role provider that supplies the keys; nil if none
 }
 
-// NewCredentials returns static credentials. session may be "".
-func NewCredentials(access, secret, session string) Credentials {
-	return Credentials{access: access, secret: secret, session: session}
-}
-
 // String keeps the keys out of what is printed.
 func (Credentials) String() string { return "(keys)" }
 

@@ -53,25 +53,18 @@ type Source interface {
 	Close() error
 }
 
-// Open opens place, which is an NBD URI or the absolute path of a local image, archive or block device. An empty format
-// is detected automatically. An image that refers to other files, such as a backing file, is rejected unless others is
-// set, because the image's author controls those paths. Open may read a whole archive before it returns. The Source is
-// usable until ctx ends. Errors include ErrSource, ErrBusy and ErrTool.
-func Open(ctx context.Context, place, format string, others bool) (Source, error) {
-	return Options{Format: format, Others: others}.Open(ctx, place)
-}
-
 // Options control how a source is opened.
 type Options struct {
-	Format  string // as for Open
-	Others  bool   // as for Open
+	Format  string // detected automatically if it is empty
+	Others  bool   // accept an image that refers to other files, such as a backing file, although its author controls those paths
 	Scratch string // directory for an unpacked image, on the new volume's file system; "": os.TempDir
 
 	window int64 // largest decompression window in bytes, which a Budget has reserved; 0: smallWindow
 }
 
-// Open is like the function Open, with options. A place of the form ARCHIVE/NAME selects one of several disks in an
-// archive.
+// Open opens place, which is an NBD URI or the absolute path of a local image, archive or block device. A place of the form
+// ARCHIVE/NAME selects one of several disks in an archive. Open may read a whole archive before it returns. The Source is usable
+// until ctx ends. Errors include ErrSource, ErrBusy and ErrTool.
 func (o Options) Open(ctx context.Context, place string) (Source, error) {
 	format := o.Format
 	if !slices.Contains(Formats, format) {

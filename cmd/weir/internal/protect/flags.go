@@ -43,11 +43,6 @@ func (s *startFlags) Check() error {
 	return nil
 }
 
-// Request returns the request that starts the protection of a machine.
-func (s *startFlags) Request(kind, source string) api.ProtectionStart {
-	return api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: kind, Source: source, Every: s.Every.Seconds()}, Reuse: s.Reuse}
-}
-
 // AddStandby asks for the standby disks of a protected machine if --standby is set, and returns its status.
 func (s *startFlags) AddStandby(ctx context.Context, d *client.Client, p api.Protection) (api.Protection, error) {
 	if s.Standby.Directory == "" {
