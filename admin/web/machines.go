@@ -30,10 +30,12 @@ func machineLabel(p api.Protection) stateLabel {
 		return stateLabel{"busy", "Not protected yet: " + p.StateText()}
 	case p.Unprotected():
 		return stateLabel{"bad", "Not protected: " + p.StateText()}
-	case p.Failing():
+	case p.Failing(), p.State == api.ProtectionPaused:
 		return stateLabel{"warn", "No new recovery points: " + p.StateText()}
 	case p.State == api.ProtectionComparing:
 		return stateLabel{"busy", "Protected; " + p.StateText()}
+	case p.State == api.ProtectionShutOff:
+		return stateLabel{"ok", "Protected; " + p.StateText()}
 	}
 	return stateLabel{"ok", "Protected"}
 }
