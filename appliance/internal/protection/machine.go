@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
@@ -26,7 +25,6 @@ type machine struct {
 	home home
 	sys  system
 	log  *slog.Logger
-	g    *group.Group // only for adding standby disks
 
 	life    context.Context // ends when the group closes
 	endLife context.CancelFunc

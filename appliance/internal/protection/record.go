@@ -95,7 +95,7 @@ func readRecord(dir string) (*record, error) {
 	}
 	if err != nil {
 		return nil, api.Advise(err, "the recovery points are not affected, but the volumes may hold part of a round. Put back the file if you can. "+
-			"Otherwise, move the directory %s away, restart the gateway, restore the group with weir group restore, and protect the machine again with --reuse", dir)
+			"Otherwise, restore the group, and protect the machine again with --reuse")
 	}
 	return r, nil
 }

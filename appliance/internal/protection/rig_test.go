@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
@@ -26,6 +27,7 @@ var errRefused = errors.New("refused by the test")
 type fakeSystem struct {
 	refusing sync.Map // by the name of a method: it fails, or returns true
 	reserved sync.Map
+	added    atomic.Int64 // standby disks
 	used     atomic.Int64 // bytes of 300 MiB
 }
 
@@ -54,6 +56,24 @@ func (s *fakeSystem) HeadSealed() time.Time                     { return time.Ti
 func (s *fakeSystem) StandbyDisks() ([]api.Disk, bool)          { return nil, true }
 func (s *fakeSystem) BeginChange() func()                       { return func() {} }
 func (s *fakeSystem) CheckNameFree(string, *group.Home) error   { return s.result("CheckNameFree") }
+
+func (s *fakeSystem) ReplicationOff() bool                        { return false }
+func (s *fakeSystem) Predecessors(*intercept.Volume) []ident.UUID { return nil }
+
+func (s *fakeSystem) CheckStandbyPlace(context.Context, *intercept.Volume, string, string) error {
+	if s.result("CheckStandbyPlace") != nil {
+		return group.ErrDiskRefused
+	}
+	return nil
+}
+
+func (s *fakeSystem) AddStandbyDisk(context.Context, *intercept.Volume, config.Disk) (bool, error) {
+	if s.result("AddStandbyDisk") != nil {
+		return false, group.ErrDiskRefused
+	}
+	s.added.Add(1)
+	return true, nil
+}
 
 func (s *fakeSystem) Space() reserve.Space {
 	return reserve.Space{Path: "/data", Size: 300 << 20, Free: 300<<20 - s.used.Load()}
@@ -104,7 +124,6 @@ func (r *rig) open(open func(string, intercept.Options) (*intercept.Group, error
 	r.must(err)
 	r.fake = new(fakeSystem)
 	r.machine = newMachine("web", path, home{dir: r.dir, reportRepair: func(string) {}}, r.fake, slog.New(slog.DiscardHandler))
-	r.g = &group.Group{Path: path}
 	defer r.startWorkers()
 	return r.resume()
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target"
@@ -66,7 +68,7 @@ func TestBeginRefusals(t *testing.T) {
 		"invalid": func(r *rig) {
 			for _, in := range []api.RoundBegin{
 				{Disks: disksNamed("a")}, {Identity: "first", Disks: disksNamed("a"), Lease: 1e6}, {Identity: "first"},
-				{Identity: "first", Disks: disksNamed("a", "a")}, {Identity: "first", Disks: disksNamed("a/b")},
+				{Identity: "first", Disks: disksNamed("a", "a")}, {Identity: "first", Disks: disksNamed("a b")},
 				{Identity: "first", Disks: []api.SourceDisk{{Name: "a", Size: 100, BlockSize: 512}}},
 			} {
 				r.fails(api.ErrInvalid, errorOf(r.begin(r.t.Context(), r.fake, in)))
@@ -160,6 +162,30 @@ func TestRoundRefusals(t *testing.T) {
 			r.fails(api.ErrConflict, r.stop())
 			r.fails(api.ErrConflict, r.pause(api.ProtectionPause{Seconds: 60}))
 			r.fails(api.ErrConflict, errorOf(r.beginWith([]api.SourceDisk{{Name: "a", Size: chunk, BlockSize: 512}})))
+		},
+	}.run(t, protected)
+}
+
+func TestStandbyRefusals(t *testing.T) {
+	standby := api.ProtectionStandby{Directory: "/standby"}
+	notAgain := func(r *rig) {
+		r.must(r.setStandby(standby))
+		synctest.Wait()
+		r.restart()
+		synctest.Wait()
+		r.expect(r.fake.added.Load() == 0, "a file that was detached or refused is taken later")
+	}
+	cases{
+		"in use": func(r *rig) {
+			r.refuse("CheckStandbyPlace")
+			r.fails(group.ErrDiskRefused, r.setStandby(standby))
+		},
+		"detached": notAgain,
+		"refused":  func(r *rig) { r.refuse("AddStandbyDisk"); notAgain(r) },
+		"promoted": func(r *rig) {
+			r.must(r.change(func(rec *record) { rec.Standby, rec.Ended = &standby, api.ProtectionPromoted }))
+			synctest.Wait()
+			r.expect(r.fake.added.Load() == 0, "a promoted copy got a standby disk")
 		},
 	}.run(t, protected)
 }
@@ -327,6 +353,8 @@ func TestUnchangedData(t *testing.T) {
 			r.damage(1)
 			damaged := make([]byte, chunk)
 			r.expect(r.volume("a").Inspect(damaged, 0) != nil, "the volume is not damaged")
+			hashes, err := r.hashes(r.t.Context(), diskIn(r.begun(), "a"), 0, chunk)
+			r.expect(err == nil && hashes[0] != protect.ChunkHash(damaged), "a comparison can skip the damaged chunk")
 			r.must(r.write(diskIn(r.begun(), "a"), damaged, 0)) // even what a failed read leaves in its buffer
 			r.expect(bytes.HasPrefix(r.content("a"), damaged), "the block was not replaced")
 		},

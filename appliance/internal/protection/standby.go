@@ -11,11 +11,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/disk"
 )
 
 // standbyRetry is the time between two attempts to add a standby disk.
@@ -41,23 +39,23 @@ func (m *machine) setStandby(in api.ProtectionStandby) error {
 // checkStandby refuses a directory in which the file of a present volume may be the disk of a machine. addStandbyDisks checks again,
 // and reports all other obstacles.
 func (m *machine) checkStandby(in api.ProtectionStandby) error {
-	if m.g.Shipper == nil || m.g.Cluster.Outage().Unreached() {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(m.life, cluster.CallTimeout)
 	defer cancel()
-	for _, v := range m.g.Path.Volumes() {
-		if have, err := m.g.DisksOf(ctx, v.ID()); err != nil || len(have) > 0 {
-			continue
-		}
-		if err := m.g.CheckDiskPlace(ctx, v, standbyPath(in, v), in.Node); errors.Is(err, group.ErrDiskRefused) {
+	for _, v := range m.path.Volumes() {
+		if err := m.sys.CheckStandbyPlace(ctx, v, m.standbyPath(in, v), in.Node); errors.Is(err, group.ErrDiskRefused) {
 			return err
 		}
 	}
 	return nil
 }
 
-func standbyPath(s api.ProtectionStandby, v *intercept.Volume) string {
+// standbyPath returns the file for the standby disk of v. A volume that replaces another one gets a file of its own, because a failover
+// needs the old file until the new volume is in a recovery point.
+func (m *machine) standbyPath(s api.ProtectionStandby, v *intercept.Volume) string {
+	had := m.stored.Load().HadStandby
+	if slices.ContainsFunc(m.sys.Predecessors(v), func(id ident.UUID) bool { return slices.Contains(had, id) }) {
+		return filepath.Join(s.Directory, fmt.Sprintf("%s.%.8s.raw", v.Name(), v.ID()))
+	}
 	return filepath.Join(s.Directory, v.Name()+".raw")
 }
 
@@ -76,7 +74,7 @@ func (m *machine) addStandbyDisks() {
 		m.standby = err
 		m.mu.Unlock()
 		if news {
-			m.g.Event("warning", "disk.waiting", err.Error())
+			m.sys.Event("warning", "disk.waiting", err.Error())
 		}
 		var retry <-chan time.Time
 		if err != nil {
@@ -100,12 +98,12 @@ func (m *machine) addStandbyDisks() {
 
 func (m *machine) addMissingDisks() error {
 	var errs []error
-	for _, v := range m.g.Path.Volumes() {
+	for _, v := range m.path.Volumes() {
 		r := m.stored.Load()
-		if r.Standby == nil || slices.Contains(r.HadStandby, v.ID().UUID) || m.ended(r) != "" || m.g.Diverged.Get() != nil || m.g.Shipper == nil {
+		if r.Standby == nil || slices.Contains(r.HadStandby, v.ID().UUID) || m.ended(r) != "" || m.sys.HasDiverged() || m.sys.ReplicationOff() {
 			continue
 		}
-		d := config.Disk{Volume: v.Name(), Kind: "raw", Place: standbyPath(*r.Standby, v), Node: r.Standby.Node}
+		d := config.Disk{Volume: v.Name(), Kind: "raw", Place: m.standbyPath(*r.Standby, v), Node: r.Standby.Node}
 		if err := m.addDisk(v, d); err != nil {
 			errs = append(errs, fmt.Errorf("the standby disk %s of volume %s could not be added: %w", d.Place, v.Name(), err))
 		}
@@ -117,25 +115,13 @@ func (m *machine) addMissingDisks() error {
 func (m *machine) addDisk(v *intercept.Volume, d config.Disk) error {
 	ctx, cancel := context.WithTimeout(m.life, cluster.AddDiskTimeout)
 	defer cancel()
-	if have, _ := m.g.DisksOf(ctx, v.ID()); len(have) == 0 { // a group that the cluster does not know yet has no disks
-		if err := daemon.CheckDisk(&d, m.g.Proc.Role == api.RoleAll); err != nil {
-			return err
-		}
-		if other := m.g.Shared.Owner.VolumeAt(d); other != "" {
-			return fmt.Errorf("the file is volume %s", other)
-		}
-		id, err := m.g.AddDisk(ctx, d, disk.Unused)
-		if err == nil {
-			err = m.g.Cluster.AwaitDiskOpened(ctx, id, m.g.Path.ID())
-		}
-		switch {
-		case errors.Is(err, group.ErrDiskRefused):
-			m.g.Event("warning", "disk.left_out", fmt.Sprintf("volume %s gets no standby disk: %v", d.Volume, err))
-		case err != nil:
-			return err
-		default:
-			m.g.Event("info", "disk.added", fmt.Sprintf("standby disk %s was added to volume %s", d.Place, d.Volume))
-		}
+	switch added, err := m.sys.AddStandbyDisk(ctx, v, d); {
+	case errors.Is(err, group.ErrDiskRefused):
+		m.sys.Event("warning", "disk.left_out", fmt.Sprintf("volume %s gets no standby disk: %v", d.Volume, err))
+	case err != nil:
+		return err
+	case added:
+		m.sys.Event("info", "disk.added", fmt.Sprintf("standby disk %s was added to volume %s", d.Place, d.Volume))
 	}
 	return m.change(func(r *record) { r.HadStandby = slices.Concat(r.HadStandby, []ident.UUID{v.ID().UUID}) })
 }

@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -41,6 +44,8 @@ type localGroup interface {
 	Reserve(ctx context.Context, volume ident.UUID) error
 	Unreserve(volume ident.UUID)
 	RecordVolumes()
+	// Predecessors returns the deleted volumes that had the name of v.
+	Predecessors(v *intercept.Volume) []ident.UUID
 
 	SetMachine(api.MachineDefinition) error
 	SetProtector(group.Protector)
@@ -49,6 +54,8 @@ type localGroup interface {
 
 // provider is the machine's group at the cluster.
 type provider interface {
+	// ReplicationOff reports whether the gateway runs without a provider.
+	ReplicationOff() bool
 	CheckReplicating() error
 	CheckFirstSync(...*intercept.Volume) error
 	// HasDiverged reports whether the cluster no longer accepts the group's commits.
@@ -59,6 +66,10 @@ type provider interface {
 	HeadSealed() time.Time
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.
 	StandbyDisks() (disks []api.Disk, known bool)
+	// CheckStandbyPlace returns group.ErrDiskRefused if v needs a standby disk, and the file is known to be in use.
+	CheckStandbyPlace(ctx context.Context, v *intercept.Volume, path, node string) error
+	// AddStandbyDisk adds d, unless v already has a standby disk. It returns group.ErrDiskRefused for a file that is in use.
+	AddStandbyDisk(ctx context.Context, v *intercept.Volume, d config.Disk) (added bool, err error)
 }
 
 // of returns the protection of a started group.
@@ -67,7 +78,6 @@ func of(g *group.Group) *machine { return group.OperationOf[*machine](g) }
 // Resume attaches the protection to a recovered group. It must be called before the group starts to replicate.
 func Resume(g *group.Group) error {
 	m := newMachine(g.Name, g.Path, home{g.Home.Dir(), g.Proc.Files, g.Home.ReportRepair}, groupSystem{g}, g.Proc.Log)
-	m.g = g
 	g.Attach("protection", m)
 	g.Gate.Watch(m.unfinished)
 	return m.resume()
@@ -112,6 +122,17 @@ func (g groupSystem) Unreserve(volume ident.UUID) { g.Shared.Access.Unreserve(vo
 
 func (g groupSystem) SetRoundInterval(every time.Duration) { g.Home.SetRoundInterval(every) }
 
+func (g groupSystem) Predecessors(v *intercept.Volume) (ids []ident.UUID) {
+	for _, was := range g.Record.Get().Volumes {
+		if was.Name == v.Name() && was.ID != v.ID().UUID {
+			ids = append(ids, was.ID)
+		}
+	}
+	return ids
+}
+
+func (g groupSystem) ReplicationOff() bool { return g.Shipper == nil }
+
 func (g groupSystem) HasDiverged() bool { return g.Diverged.Get() != nil }
 
 func (g groupSystem) Promoted() bool {
@@ -132,4 +153,31 @@ func (g groupSystem) StandbyDisks() (disks []api.Disk, known bool) {
 		disks = append(disks, describe.Disk(d))
 	}
 	return disks, seen != nil || err == nil
+}
+
+func (g groupSystem) CheckStandbyPlace(ctx context.Context, v *intercept.Volume, path, node string) error {
+	if g.Shipper == nil || g.Cluster.Outage().Unreached() {
+		return nil
+	}
+	if have, err := g.DisksOf(ctx, v.ID()); err != nil || len(have) > 0 {
+		return err
+	}
+	return g.CheckDiskPlace(ctx, v, path, node)
+}
+
+func (g groupSystem) AddStandbyDisk(ctx context.Context, v *intercept.Volume, d config.Disk) (added bool, err error) {
+	if have, _ := g.DisksOf(ctx, v.ID()); len(have) > 0 { // a group that the cluster does not know yet has no disks
+		return false, nil
+	}
+	if err := daemon.CheckDisk(&d, g.Proc.Role == api.RoleAll); err != nil {
+		return false, err
+	}
+	if other := g.Shared.Owner.VolumeAt(d); other != "" {
+		return false, fmt.Errorf("the file is volume %s", other)
+	}
+	id, err := g.AddDisk(ctx, d, disk.Unused)
+	if err == nil {
+		err = g.Cluster.AwaitDiskOpened(ctx, id, g.Path.ID())
+	}
+	return err == nil, err
 }
