@@ -224,7 +224,7 @@ func showScrub(p *output.Printer, r api.ScrubResult) {
 		}
 		p.Row("node "+n.Node, fmt.Sprintf("%d packs", n.Packs), output.USize(n.Bytes), verdict)
 		if n.Repaired > 0 {
-			p.Line("  %s were damaged and are repaired from another replica", output.USize(n.Repaired))
+			p.Line("  %s were damaged and are repaired from another copy at the provider", output.USize(n.Repaired))
 		}
 		if n.DisksRepaired > 0 {
 			p.Line("  %s of standby disks were damaged, and were written again", output.USize(n.DisksRepaired))
