@@ -55,7 +55,7 @@ type serverRig struct {
 func onBothKernels(t *testing.T, test func(*testing.T, guest.Recipe)) {
 	for _, release := range []string{"bookworm", "trixie"} {
 		recipe := guest.Default
-		recipe.Release, recipe.Modules = release, []string{"virtio_net", "virtio_blk", "virtio_scsi", "sd_mod", "xfs", "crc32c-intel"}
+		recipe.Release, recipe.Modules = release, []string{"virtio_net", "virtio_blk", "virtio_scsi", "sd_mod", "xfs", "crc32c-intel", "loop"}
 		recipe.Programs, recipe.Packages = []string{"mke2fs", "mkfs.xfs", "sg_raw"}, []string{"busybox-static", "e2fsprogs", "xfsprogs", "sg3-utils", "libc6"}
 		if release == "bookworm" {
 			recipe.Modules = append(recipe.Modules, "virtio_pci")

@@ -2,7 +2,6 @@ package system
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -111,7 +110,7 @@ func (r *serverRig) trackUnusualWrites() {
 	r.must(f.Close())
 	r.sh(killAgent + "weir protect server db --compare-every 1s\n" + startAgent)
 	r.awaitLongRound()
-	r.await("the periodic comparison raises a warning", func(p api.Protection) bool { return strings.Contains(fmt.Sprint(p.Warnings), "not tracked") })
+	r.await("the periodic comparison marks the suspect points", func(p api.Protection) bool { return len(p.Suspect) > 0 })
 	r.sh(killAgent + "weir protect server db --compare-every 7d\n" + startAgent)
 	r.sameAsDisks("vda")
 }
@@ -130,11 +129,17 @@ func (r *serverRig) cutOver() {
 	r.await("the standby disks are ready", func(p api.Protection) bool { return p.StandbyState == "ready" })
 	r.startWriter()
 	r.awaitPoint("the repair")
-	r.sh(killWriter + "echo the last unsynced write >/mnt/nvme0n1/last")
+	r.sh(killWriter + `sysctl -qw vm.dirty_writeback_centisecs=0
+		mke2fs -q /mnt/nvme0n1/inner 1M; mkdir /mnt/inner; mount -t ext4 -o loop /mnt/nvme0n1/inner /mnt/inner`)
 	r.weir("migrate", "start", "db", "--wait")
+	r.sh("echo the last unsynced write >/mnt/nvme0n1/last; echo the write to a loop device >/mnt/inner/last")
 	r.weir("migrate", "cutover", "db")
 	r.awaitRemoval()
-	if disk, err := os.ReadFile(filepath.Join(standby, "db-nvme0n1.raw")); !bytes.Contains(disk, []byte("the last unsynced write")) {
-		r.t.Errorf("the standby disk lacks the last write (%v)", err)
+	disk, err := os.ReadFile(filepath.Join(standby, "db-nvme0n1.raw"))
+	r.must(err)
+	for _, text := range []string{"the last unsynced write", "the write to a loop device"} {
+		if !bytes.Contains(disk, []byte(text)) {
+			r.t.Errorf("the standby disk lacks %s", text)
+		}
 	}
 }

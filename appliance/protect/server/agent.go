@@ -69,13 +69,11 @@ func Install(ctx context.Context, s Settings, paths []string) (Installed, error)
 	if out.Report, err = Check(ctx, paths); err != nil {
 		return out, err
 	}
-	name, _ := os.Hostname() // it is only displayed
-	starting, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if _, err := client.Do(starting, gateway, calls.StartProtection, calls.StartProtectionIn{OfMachine: calls.OfMachine{Machine: s.Machine},
-		Body: api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceServer, Source: name, Every: s.Every.Seconds()}}}); err != nil {
+	warnings, err := startAtGateway(ctx, gateway, s)
+	if err != nil {
 		return out, advise(err, s.Machine)
 	}
+	out.Warnings = append(out.Warnings, warnings...)
 	if err := (installation{Settings: s, Identity: h.Identity(), Bus: out.Bus, selection: out.selection}).save(h); err != nil {
 		return out, fmt.Errorf("storing the agent's settings: %w", err)
 	}
@@ -84,6 +82,26 @@ func Install(ctx context.Context, s Settings, paths []string) (Installed, error)
 	}
 	out.Unit = Unit
 	return out, installUnit(ctx, h)
+}
+
+// startAtGateway starts the protection, or changes its settings.
+func startAtGateway(ctx context.Context, gateway *client.Client, s Settings) (warnings []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	name, _ := os.Hostname() // it is only displayed
+	in := calls.StartProtectionIn{OfMachine: calls.OfMachine{Machine: s.Machine}}
+	in.Body.ProtectionSettings = api.ProtectionSettings{Kind: api.SourceServer, Source: name, Every: s.Every.Seconds()}
+	p, err := client.Do(ctx, gateway, calls.StartProtection, in)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.CompareEvery == 0: // release 0.3.0 would refuse the field
+		return []string{"The gateway's release does not check the copy against this server. Upgrade the gateway, and then repeat this command."}, nil
+	case p.CompareEvery != s.CompareEvery.Seconds():
+		in.Body.CompareEvery = s.CompareEvery.Seconds()
+		_, err = client.Do(ctx, gateway, calls.StartProtection, in)
+	}
+	return nil, err
 }
 
 // advise replaces the advice that the API client gives to people who sit at the gateway.

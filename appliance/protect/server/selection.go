@@ -15,15 +15,6 @@ import (
 // alternative is the advice for servers and disks that the agent cannot protect.
 const alternative = "protect a virtual machine from its host with weir protect vm, or mirror the disks to Weir volumes with weir-mirror"
 
-// diskRef identifies a disk across reboots.
-type diskRef struct {
-	Name   string `json:"name,omitempty"` // in its volume's name: the device's name when it was first protected
-	Device string `json:"device"`         // used only if there is no ID
-	ID     string `json:"id,omitempty"`
-}
-
-func (r diskRef) is(d host.Disk) bool { return r.ID == d.ID && (r.ID != "" || r.Device == d.Device) }
-
 func refOf(refs []diskRef, d host.Disk) (diskRef, bool) {
 	if i := slices.IndexFunc(refs, func(r diskRef) bool { return r.is(d) }); i >= 0 {
 		return refs[i], true
@@ -36,6 +27,10 @@ type selection struct {
 	Disks   []diskRef `json:"disks"`
 	LeftOut []diskRef `json:"left_out,omitempty"` // disks that were present, and are therefore not reported as new
 	Named   bool      `json:"named,omitempty"`    // the operator has named the disks
+}
+
+func (s selection) equal(other selection) bool {
+	return slices.Equal(s.Disks, other.Disks) && slices.Equal(s.LeftOut, other.LeftOut) && s.Named == other.Named
 }
 
 // inventory is the storage of the server at one time.
@@ -83,6 +78,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 		}
 		named = append(named, device)
 	}
+	before = inv.locate(h, before)
 	s := selection{Named: len(named) > 0 || before.Named}
 	for _, d := range inv.disks {
 		ref, wanted := refOf(before.Disks, d)
@@ -109,7 +105,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 		return selection{}, api.Advise(fmt.Errorf("%w: this server has no disk that is protected by default", api.ErrUnsupported),
 			"name its disks with --disk, or "+alternative)
 	}
-	return s, nil
+	return inv.locate(h, s), nil
 }
 
 // find returns the selected disks, in the order of the selection.
@@ -119,7 +115,7 @@ func (inv inventory) find(s selection) ([]host.Disk, error) {
 		i := slices.IndexFunc(inv.disks, ref.is)
 		if i < 0 {
 			return nil, fmt.Errorf("disk %s (%s) is missing from the server; attach it; or, to continue without it, on the server run: weir protect server NAME",
-				ref.Name, cmp.Or(ref.ID, "/dev/"+ref.Device))
+				ref.Name, cmp.Or(ref.ID, "last seen as /dev/"+ref.Device))
 		}
 		if inv.disks[i].Refusal != "" {
 			return nil, errors.New("disk " + ref.Name + " can no longer be protected, because " + inv.disks[i].Refusal)

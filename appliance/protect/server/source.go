@@ -53,8 +53,29 @@ func (s *source) inspect() (inventory, []host.Disk, error) {
 	return inv, disks, err
 }
 
+// followDisks finds the disks that have no ID, and stores how to recognize them after the next reboot.
+func (s *source) followDisks() error {
+	inv, err := inspect(s.host)
+	if err != nil {
+		return err
+	}
+	s.selection = inv.locate(s.host, s.selection)
+	stored, err := load(s.host) // weir protect server may have changed the settings since the agent started
+	if located := inv.locate(s.host, stored.selection); err == nil && !located.equal(stored.selection) {
+		stored.selection = located
+		err = stored.save(s.host)
+	}
+	if err != nil {
+		s.log.Warn("cannot update the agent's settings; a disk without a serial number may not be recognized after a reboot", "reason", err)
+	}
+	return nil
+}
+
 // Describe implements protect.Source.
 func (s *source) Describe(context.Context) (protect.Machine, error) {
+	if err := s.followDisks(); err != nil {
+		return protect.Machine{}, err
+	}
 	inv, disks, err := s.inspect()
 	if err != nil {
 		return protect.Machine{}, err
@@ -68,11 +89,6 @@ func (s *source) Describe(context.Context) (protect.Machine, error) {
 	m := protect.Machine{Identity: s.Identity, Warnings: inv.gaps(s.selection, disks)}
 	for i, d := range disks {
 		m.Disks = append(m.Disks, api.SourceDisk{Name: s.Disks[i].Name, Size: d.Size, BlockSize: d.BlockSize})
-	}
-	if at := s.tracker.Marks.UnmarkedAt.Load(); at != 0 {
-		m.Warnings = append(m.Warnings, fmt.Sprintf("At %s, the periodic comparison found a change that was not tracked. Earlier recovery points may "+
-			"be inconsistent; later ones follow a comparison of all disks. Check whether another host writes to these disks.",
-			time.Unix(at, 0).UTC().Format(time.RFC3339)))
 	}
 	return m, nil
 }
@@ -96,7 +112,7 @@ func (s *source) track(disks []host.Disk, mounts []host.Mount) error {
 		s.log.Info("change tracking has started", "self-test passed in", tested)
 	}
 	s.disks, s.tracker = disks, t
-	s.copier = pass.New(pass.Options{Marks: t.Marks, Tracker: s, Workers: workers, Logger: s.log, CompareEvery: s.CompareEvery})
+	s.copier = pass.New(pass.Options{Marks: t.Marks, Tracker: s, Workers: workers, Logger: s.log})
 	if s.MaxPause > 0 {
 		s.copier.Freeze = s.freeze
 	}
@@ -142,11 +158,7 @@ func (s *source) freeze(ctx context.Context) error {
 // Copy implements protect.Source.
 func (s *source) Copy(ctx context.Context, r *protect.Round) (protect.Result, error) {
 	if r.Last { // applications that have been stopped may have left data in the page cache
-		inv, err := inspect(s.host)
-		for _, mount := range inv.writableMounts(s.disks) {
-			err = errors.Join(err, freeze.Sync(mount))
-		}
-		if err != nil {
+		if err := s.syncAll(ctx); err != nil {
 			return protect.Result{}, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,9 +18,17 @@ type Disk struct {
 	BlockSize int     // logical sector size
 	Sequences []int64 // the diskseq of the disk and of its hidden NVMe paths; 0 on kernels without diskseq
 
+	// These fields are set if there is no ID.
+	Attachment string // differs for every disk, and after every reboot or hot-plug
+	Port       string // where it is connected, without the numbers that depend on the order of detection
+
 	Refusal string // why its writes cannot be tracked
 	Caution string // why it is protected only if the operator names it
 }
+
+// detectionOrder matches the numbers in a path of sysfs that the kernel assigns as it finds controllers, including the first number
+// of a SCSI address.
+var detectionOrder = regexp.MustCompile(`(/(?:virtio|host|target|ata|nvme|session))\d+|/\d+(:\d+:\d+:\d+)`)
 
 // Disks lists the disks, without partitions, stacked devices and empty drives.
 func (h Host) Disks() ([]Disk, error) {
@@ -47,8 +56,10 @@ func (h Host) Disks() ([]Disk, error) {
 		ids[d.ID]++
 	}
 	for i, d := range disks {
-		if ids[d.ID] > 1 {
+		if d.ID == "" || ids[d.ID] > 1 {
 			disks[i].ID = ""
+			disks[i].Attachment = fmt.Sprintf("%s/%s/%d", h.text("/proc/sys/kernel/random/boot_id"), d.Device, d.Sequences[0])
+			disks[i].Port = detectionOrder.ReplaceAllString(filepath.Dir(h.resolve("/sys/block", d.Device)), "$1$2")
 		}
 	}
 	return disks, nil

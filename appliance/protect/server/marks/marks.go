@@ -21,10 +21,7 @@ type Header struct {
 	SeenMisses    [3]atomic.Uint64 // the completion programs' missed events at the last audit
 	SeenSleep     atomic.Int64     // nanoseconds for which the server had been suspended at the last audit
 
-	// These fields belong to the periodic comparison.
-	ComparedAt atomic.Int64 // when it last reached the end
-	CompareAt  atomic.Int64 // the chunk at which it continues
-	UnmarkedAt atomic.Int64 // when it found an unmarked difference; 0 when that is no longer reported
+	_ [3]atomic.Int64 // used by release 0.3.0, whose memory an upgraded agent takes over
 
 	sealed  atomic.Uint64 // the round since which Dirty and Pending hold every change; 0 if there is none
 	offered atomic.Uint64 // a later round that was completely copied, and may have been sealed
@@ -62,7 +59,7 @@ const (
 	UnlocatedWrite
 	MissedEvents
 	Suspended
-	UnmarkedChange
+	UnmarkedChange // set only by release 0.3.0
 )
 
 // String returns the reason as the operator sees it.

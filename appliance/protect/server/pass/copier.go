@@ -33,8 +33,6 @@ type Options struct {
 	// Freeze freezes the file systems, and returns after the thaw, which is due when ctx is done or the permitted pause is over. It
 	// is nil if no pause is permitted.
 	Freeze func(ctx context.Context) error
-	// CompareEvery is the time between two periodic comparisons.
-	CompareEvery time.Duration
 }
 
 // Copier copies the disks of a server in rounds. It is not safe for concurrent use.
@@ -68,19 +66,6 @@ func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt
 		return time.Time{}, err
 	}
 	why, losses := c.Marks.Loss()
-	for i, d := range r.Disks {
-		if !c.Marks.Covers(roundNumber(d.Since)) {
-			c.Logger.Info("comparing a whole disk with its copy", "disk", d.Name, "reason", cmp.Or(d.Reason, why.String()))
-			if err := d.Compare(ctx, disks[i], why.String()); err != nil {
-				return time.Time{}, err
-			}
-		}
-	}
-
-	c.unread.Drain()
-	c.Marks.Pending.AddTo(c.unread)
-	p := &passes{Copier: c, round: r, disks: disks, conflicts: map[int64]int{},
-		buffer: buffer{layout: c.Marks.Layout, memory: memory, slots: map[int64]int64{}}}
 	audit := func() error {
 		if err := c.Tracker.Audit(); err != nil {
 			return err
@@ -90,6 +75,22 @@ func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt
 		}
 		return nil
 	}
+	for i, d := range r.Disks {
+		if !c.Marks.Covers(roundNumber(d.Since)) {
+			c.Logger.Info("comparing a whole disk with its copy", "disk", d.Name, "reason", cmp.Or(d.Reason, why.String()))
+			if err := d.Compare(ctx, disks[i], why.String()); err != nil {
+				return time.Time{}, err
+			}
+		}
+		if err := c.check(ctx, i, d, disks[i], audit); err != nil {
+			return time.Time{}, err
+		}
+	}
+
+	c.unread.Drain()
+	c.Marks.Pending.AddTo(c.unread)
+	p := &passes{Copier: c, round: r, disks: disks, conflicts: map[int64]int{},
+		buffer: buffer{layout: c.Marks.Layout, memory: memory, slots: map[int64]int64{}}}
 	for delay := time.Duration(0); ; {
 		obstacle, err := p.attempt(ctx)
 		if err == nil {
@@ -109,14 +110,6 @@ func (c *Copier) Copy(ctx context.Context, r *protect.Round, disks []io.ReaderAt
 		}
 		delay = attemptDelays.Next(delay)
 		if err := backoff.Sleep(ctx, delay); err != nil {
-			return time.Time{}, err
-		}
-	}
-	if !r.Last {
-		if err := p.compareSome(ctx); err != nil {
-			return time.Time{}, err
-		}
-		if err := audit(); err != nil {
 			return time.Time{}, err
 		}
 	}

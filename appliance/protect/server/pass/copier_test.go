@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/server/marks"
 	"github.com/weirstor/weir/tests/testenv"
@@ -31,9 +32,7 @@ func explore(t *testing.T, n int, ignoreRule bool) (wrong []error) {
 		if m.fault(10) { // the gateway has lost what was not sealed, or its volumes were reverted
 			m.restore(m.rand.IntN(2))
 		}
-		if m.fault(30) {
-			time.Sleep(c.CompareEvery)
-		}
+		m.checking = m.fault(10) // all writes are tracked, so a check must never fail
 		m.steps(m.rand.IntN(60))
 		began := m.now
 		id, err := m.copy(t.Context(), c)
@@ -175,32 +174,28 @@ func TestBusyServerNeedsTheFreeze(t *testing.T) {
 func TestPeriodicComparisonFindsAnUntrackedChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, c := quietServer(t)
-		m.latency = compareSlice // so that a comparison takes several rounds
 		m.issue(1, 23, 1)
 		m.settle()
 		m.marks.Dirty.Drain()
-		time.Sleep(c.CompareEvery)
-		for _, next := range []int64{8, 9} { // the end of the buffer, and of the first disk
-			id, err := m.copy(t.Context(), c)
-			if at := m.marks.CompareAt.Load(); err != nil || at != next {
-				t.Fatalf("the comparison is at chunk %d, want %d: %v", at, next, err)
-			}
-			m.seal(id)
+		m.marks.Issued.Drain()
+		m.issue(1, 2, 1) // this one is tracked
+		m.settle()
+		m.checking = true
+		var found *protect.DifferenceError
+		want := []api.Range{{Off: 5 * marks.ChunkBytes, Len: marks.ChunkBytes}}
+		if _, err := m.copy(t.Context(), c); !errors.As(err, &found) || found.Disk != "1" || !slices.Equal(found.Chunks, want) {
+			t.Fatalf("got %v, want only the untracked change", err)
 		}
-		if _, err := m.copy(t.Context(), c); err == nil || !strings.Contains(err.Error(), marks.UnmarkedChange.String()) {
-			t.Fatalf("the third round: %v, want the untracked change", err)
-		}
-		if mustSeal(t, m, c); !slices.Equal(m.copies[1], m.disks[1]) || m.marks.UnmarkedAt.Load() == 0 {
-			t.Errorf("the copy is not repaired, or the warning is gone")
-		}
-		m.latency, c.CompareEvery = 0, time.Minute
-		time.Sleep(c.CompareEvery)
-		if mustSeal(t, m, c); m.marks.UnmarkedAt.Load() == 0 {
-			t.Error("the warning has ended before an operator could see it")
-		}
-		time.Sleep(warningMin)
-		if mustSeal(t, m, c); m.marks.UnmarkedAt.Load() != 0 {
-			t.Error("a clean comparison has not ended the warning")
-		}
+		clear(m.since) // as the gateway does
+		mustSeal(t, m, c)
 	})
+}
+
+func TestLostChunksAreReadAgain(t *testing.T) {
+	m, c := quietServer(t)
+	m.copies[1][9]++
+	m.checking, m.lost[1] = true, []api.Range{{Off: 2 * marks.ChunkBytes, Len: marks.ChunkBytes}}
+	if mustSeal(t, m, c); m.bytesWritten != marks.ChunkBytes {
+		t.Errorf("%d bytes were sent for one lost chunk", m.bytesWritten)
+	}
 }

@@ -60,6 +60,8 @@ type model struct {
 
 	copies       [][]uint64
 	since        []string
+	checking     bool           // rounds are asked to check whole disks
+	lost         [2][]api.Range // by disk, until the next seal
 	rounds       int
 	points       []point // the sealed rounds
 	bytesRead    int
@@ -94,7 +96,6 @@ func (m *model) reboot() {
 		m.marks = marks.Open(m.memory, layout)
 	}
 	m.marks.Invalidate(marks.Restarted)
-	m.marks.ComparedAt.Store(time.Now().Unix())
 }
 
 func (m *model) fault(oneIn int) bool { return m.faults && m.rand.IntN(oneIn) == 0 }
@@ -245,7 +246,9 @@ func (g gateway) ZeroRound(_ context.Context, at api.RoundDiskName, off, n int64
 
 func (g gateway) RoundHashes(_ context.Context, at api.RoundDiskName, off, n int64) (hashes []uint64, _ error) {
 	disk, chunk := at.Disk[0]-'0', make([]byte, marks.ChunkBytes)
-	g.m.since[disk] = ""
+	if !at.Check {
+		g.m.since[disk] = ""
+	}
 	for cells := range slices.Chunk(g.m.copies[disk][off/cellBytes:(off+n)/cellBytes], marks.ChunkBytes/cellBytes) {
 		for i, v := range cells {
 			binary.LittleEndian.PutUint64(chunk[i*cellBytes:], v)
@@ -257,7 +260,7 @@ func (g gateway) RoundHashes(_ context.Context, at api.RoundDiskName, off, n int
 
 func (m *model) newCopier() *Copier {
 	m.marks = marks.Open(m.memory, m.marks.Layout)
-	return New(Options{Marks: m.marks, Tracker: m, Workers: 1, Logger: slog.New(slog.DiscardHandler), CompareEvery: 24 * time.Hour})
+	return New(Options{Marks: m.marks, Tracker: m, Workers: 1, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // copy runs a round up to its seal, with a buffer that is smaller than the disks.
@@ -270,6 +273,10 @@ func (m *model) copy(ctx context.Context, c *Copier) (id string, err error) {
 	var disks []io.ReaderAt
 	for i, d := range m.disks {
 		begun.Disks = append(begun.Disks, api.RoundDisk{SourceDisk: api.SourceDisk{Name: fmt.Sprint(i), Size: int64(len(d)) * cellBytes}, Since: m.since[i]})
+		begun.Checks = append(begun.Checks, api.RoundCheck{Lost: m.lost[i]})
+		if m.checking && m.since[i] != "" {
+			begun.Checks[i].Range.Len = begun.Disks[i].Size
+		}
 		disks = append(disks, modelDisk{m, i})
 	}
 	_, err = c.Copy(ctx, protect.NewRound(gateway{m: m}, "server", begun), disks, m.buffer)
@@ -285,6 +292,7 @@ type point struct {
 func (m *model) seal(id string) {
 	m.points = append(m.points, point{id, cloneDisks(m.copies)})
 	m.restore(0)
+	clear(m.lost[:])
 }
 
 // restore returns the gateway to a sealed round. Age 0 is the newest.

@@ -83,7 +83,6 @@ func Attach(disks []Disk) (_ *Tracker, err error) {
 	}
 	t.Marks.Identity.Store(identityOf(disks))
 	t.Marks.SeenSleep.Store(slept)
-	t.Marks.ComparedAt.Store(time.Now().Unix()) // empty marks cover no round, so the next round compares everything
 	for i := range programs {
 		a := assembler{offsets: offsets, disks: disks, layout: layout, mapFD: t.array.FD(), issue: i == 0}
 		name, tracepoint := "weir_complete", "block_rq_complete"

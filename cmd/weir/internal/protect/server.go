@@ -43,7 +43,7 @@ func serverCommand() *cobra.Command {
 	s.StringArrayVar(&f.disks, "disk", nil, "protect only this whole `DEVICE`; repeat it for each disk (default: all local disks)")
 	s.DurationVar(&f.given.Every, "every", 0, "`TIME` between recovery points (default: as set at the gateway, at first 30s)")
 	s.DurationVar(&f.given.MaxPause, "max-pause", 0, "permit freezing the file systems for up to `TIME` when the server is too busy for a consistent copy")
-	s.DurationVar(&f.given.CompareEvery, "compare-every", server.DefaultCompareEvery, "`TIME` between comparisons of all data with the copy")
+	s.DurationVar(&f.given.CompareEvery, "compare-every", server.DefaultCompareEvery, "`TIME` within which all data is compared with the copy")
 	s.BoolVar(&f.check, "check", false, "only report whether the kernel and the disks are suitable, and whether a copy would boot")
 	s.BoolVar(&f.remove, "remove", false, "stop the protection, and remove the agent from this server")
 	s.BoolVar(&f.run, "run", false, "run the agent in the foreground with the stored settings, as its systemd unit does")
