@@ -109,6 +109,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health)
 	s.pair = pairing.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
+	s.overview.UnprotectedVMs = s.vms.Unprotected
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)
 	return s

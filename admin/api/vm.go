@@ -13,6 +13,7 @@ type VMProtect struct {
 	GuestAgent string `json:"guest_agent,omitempty" doc:"with qmp and freeze: absolute path of the guest agent's socket"`
 
 	Every        float64 `json:"every_seconds,omitempty" doc:"interval between rounds; 30 when absent"`
+	CompareEvery float64 `json:"compare_every_seconds,omitempty" doc:"period within which every block is compared with the VM; absent: unchanged, at first 7 days"`
 	Reuse        bool    `json:"reuse,omitempty" doc:"continue an earlier copy of the machine that is in a group of this name"`
 	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round"`
 	Scratch      string  `json:"scratch,omitempty" doc:"absolute path of a directory to which QEMU and the gateway can write; /var/tmp when absent"`
@@ -41,4 +42,12 @@ type UnprotectedVM struct {
 	Libvirt string `json:"libvirt,omitempty" doc:"URI of its libvirt daemon"`
 	Reason  string `json:"reason"`
 	Failed  bool   `json:"failed,omitempty" doc:"its protection was requested, and nobody has stopped it"`
+}
+
+// Text returns a line for the operator.
+func (u UnprotectedVM) Text() string {
+	if u.Name == "" {
+		return "New VMs are not noticed: " + u.Reason
+	}
+	return "VM " + u.Name + " is not protected: " + u.Reason
 }

@@ -34,6 +34,8 @@ type Overview struct {
 
 	Plans func() []api.PlanSummary // set before the start
 	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
+
+	UnprotectedVMs func() []api.UnprotectedVM // set before the start
 }
 
 // AddChecks adds the health of further components, which are asked once the process has started. Call it before that.
@@ -155,6 +157,7 @@ func (s *Overview) Status() api.Status {
 		return st
 	}
 	st.Store, st.Plans = describeStore(s.cluster.LocalNode, s.proc.Config.Data), s.Plans()
+	st.UnprotectedVMs = s.UnprotectedVMs()
 	seen, disks, _ := s.cluster.Latest()
 	if seen != nil {
 		c := describe.Cluster(seen)

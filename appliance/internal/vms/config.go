@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -28,8 +29,12 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 	switch {
 	case in.All == (in.Name != ""):
 		return invalid("name", errors.New("give either the name of a VM or --all"))
-	case in.All && (in.QMP != "" || in.Machine != ""):
-		return invalid("all", errors.New("--all cannot be combined with --qmp or --as"))
+	case in.All && (in.QMP != "" || in.Machine != "" || in.Exclude != ""):
+		return invalid("all", errors.New("--all cannot be combined with --qmp, --as or --exclude"))
+	case in.Once && !in.All:
+		return invalid("once", errors.New("--once needs --all"))
+	case in.Standby != nil && !filepath.IsAbs(in.Standby.Directory):
+		return invalid("standby", fmt.Errorf("%q is not an absolute path", in.Standby.Directory))
 	case in.QMP != "" && in.Libvirt != "":
 		return invalid("qmp", errors.New("give either --libvirt or --qmp"))
 	case (in.GuestAgent != "") != (in.QMP != "" && in.Freeze):
@@ -38,6 +43,14 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 		return invalid("scratch_limit_bytes", fmt.Errorf("the scratch limit must be at least %d MiB", vm.ScratchLimitMin>>20))
 	case len(c.Scratch) > vm.ScratchDirMax:
 		return invalid("scratch", fmt.Errorf("the scratch directory holds a socket, so its path may have at most %d bytes", vm.ScratchDirMax))
+	}
+	if in.Exclude != "" {
+		c.Exclude = strings.Split(in.Exclude, ",")
+	}
+	for _, disk := range c.Exclude {
+		if disk == "" || strings.ContainsAny(disk, "/ ") {
+			return invalid("exclude", fmt.Errorf("%.80q is not the name of a disk, such as vdb", disk))
+		}
 	}
 	var address virt.Address
 	if c.QMP == "" {
@@ -59,7 +72,12 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 	if err = cmp.Or(err, unix.Access(c.Scratch, unix.R_OK|unix.W_OK|unix.X_OK)); err != nil {
 		return invalid("scratch", fmt.Errorf("the gateway cannot use the scratch directory %s: %w", c.Scratch, err))
 	}
-	return c, nil
+	return c, s.protections.CheckSettings(startOf(in))
+}
+
+// startOf returns the gateway's part of a request, without the source.
+func startOf(in api.VMProtect) api.ProtectionStart {
+	return api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: in.Every}, Reuse: in.Reuse, CompareEvery: in.CompareEvery}
 }
 
 // checkPath refuses a path that is relative or inside the data directory. It accepts "".

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/vm"
@@ -26,17 +25,25 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	}
 	domains := []vm.Domain{{Name: in.Name}}
 	if config.Libvirt != "" {
-		if domains, err = vm.Domains(ctx, config.Libvirt); err != nil {
-			return out, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "check that libvirt runs on the gateway's host, and that the gateway's user is in the group libvirt")
-		}
+		domains, err = vm.Domains(ctx, config.Libvirt)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.protectors == nil {
 		return out, fmt.Errorf("%w: the gateway is starting or stopping", api.ErrUnavailable)
 	}
+	defer s.scheduleScan()
+	if in.Once || in.All && err == nil { // the rule of a daemon that no longer exists can be removed
+		if err := s.setRule(config.Libvirt, in); err != nil {
+			return out, err
+		}
+	}
+	if err != nil {
+		return out, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s",
+			api.Step("check that libvirt runs on the gateway's host; to give the packaged gateway access to it from its next start", "sudo usermod -aG libvirt weir"))
+	}
 	if in.All {
-		return s.protectAll(ctx, in, config, domains), nil
+		return s.protectAll(ctx, in, domains), nil
 	}
 	i := slices.IndexFunc(domains, func(d vm.Domain) bool { return d.Name == in.Name })
 	if i < 0 {
@@ -44,27 +51,8 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 			api.Step("to list its VMs", "virsh --connect "+shell.Word(config.Libvirt)+" list --all"))
 	}
 	config.UUID = domains[i].UUID
-	p, err := s.protect(ctx, cmp.Or(in.Machine, s.machineOf(config), machineName(in.Name)), in, config)
+	p, err := s.protect(ctx, cmp.Or(in.Machine, s.machineOf(config), s.requestedName(domains[i])), in, domains[i])
 	return api.VMProtectResult{Items: []api.Protection{p}}, err
-}
-
-// protectAll leaves the VMs alone that are or were protected, so that it neither changes their settings nor undoes a
-// stop or a cutover.
-func (s *Service) protectAll(ctx context.Context, in api.VMProtect, config vm.Config, domains []vm.Domain) api.VMProtectResult {
-	out := api.VMProtectResult{Items: []api.Protection{}}
-	for _, d := range domains {
-		in.Name, config.UUID = d.Name, d.UUID
-		known := s.machineOf(config)
-		machine := cmp.Or(known, machineName(d.Name))
-		if p, err := s.protections.Protection(machine); err == nil && (known != "" || p.Ended()) {
-			out.Skipped = append(out.Skipped, api.SkippedVM{Name: d.Name, Reason: fmt.Sprintf("machine %s exists already, in state %s", machine, p.State)})
-		} else if p, err := s.protect(ctx, machine, in, config); err != nil {
-			out.Skipped = append(out.Skipped, api.SkippedVM{Name: d.Name, Reason: err.Error(), Failed: true})
-		} else {
-			out.Items = append(out.Items, p)
-		}
-	}
-	return out
 }
 
 // machineOf returns the name under which a VM has an active protector, or "".
@@ -77,18 +65,25 @@ func (s *Service) machineOf(c vm.Config) string {
 	return ""
 }
 
-// machineName converts the name of a VM to the characters that a group's name may have.
-func machineName(name string) string {
-	return strings.Trim(strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || '0' <= r && r <= '9' || r == '.' || r == '_' {
-			return r
-		}
-		return '-'
-	}, strings.ToLower(name)), "-._")
+// protect starts the protection of one VM, or changes its settings. The caller holds mu.
+func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect, d vm.Domain) (api.Protection, error) {
+	config, err := s.configOf(in)
+	if err != nil {
+		return api.Protection{}, err
+	}
+	in.Name, config.UUID = d.Name, d.UUID
+	p, err := s.startProtector(ctx, machine, in, config)
+	if err == nil {
+		err = s.remember(d.UUID, machine)
+	}
+	if err == nil && in.Standby != nil {
+		return s.protections.SetProtectionStandby(machine, *in.Standby)
+	}
+	return p, err
 }
 
-// protect starts the protection of one VM, or changes its settings. The caller holds mu.
-func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect, config vm.Config) (api.Protection, error) {
+// startProtector starts or replaces the protector of a machine. The caller holds mu.
+func (s *Service) startProtector(ctx context.Context, machine string, in api.VMProtect, config vm.Config) (api.Protection, error) {
 	r, old := record{Config: config}, s.active(machine)
 	switch known := s.machineOf(config); known {
 	case "":
@@ -113,7 +108,8 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 	if old != nil {
 		r.Owner = old.Owner
 	}
-	start := api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: in.Every, Source: "QEMU at " + config.QMP}, Reuse: in.Reuse}
+	start := startOf(in)
+	start.Source = "QEMU at " + config.QMP
 	if config.Libvirt != "" {
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
 	}

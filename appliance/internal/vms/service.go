@@ -5,19 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm"
-	"github.com/weirstor/weir/intercept/durable"
 )
 
 // Protections is the part of the gateway that receives rounds.
 type Protections interface {
 	protect.Target
+	CheckSettings(in api.ProtectionStart) error
+	Identities() map[string]string
+	SetProtectionStandby(machine string, in api.ProtectionStandby) (api.Protection, error)
 	Protection(machine string) (api.Protection, error)
 	StartProtection(ctx context.Context, machine string, in api.ProtectionStart) (api.Protection, error)
 }
@@ -27,20 +29,16 @@ type Service struct {
 	proc        *daemon.Process
 	protections Protections
 
-	mu         sync.Mutex            // serializes requests; the protectors never take it
+	mu         sync.Mutex            // serializes requests and scans; the protectors never take it
 	protectors map[string]*protector // by machine; nil before Start and after Close
-}
+	host       hostRecord            // its maps are replaced, never modified
+	hostDamage error                 // why host could not be read
 
-// record is the stored request to protect a VM.
-type record struct {
-	Identity string `json:"identity"`
-	vm.Config
+	changed     chan struct{} // signalled when a scan is due
+	unprotected atomic.Pointer[[]api.UnprotectedVM]
+	stopScans   context.CancelFunc
+	scanner     sync.WaitGroup
 }
-
-const (
-	recordName     = "vm.json"
-	recordBytesMax = 64 << 10
-)
 
 // protector is the goroutine that copies one VM.
 type protector struct {
@@ -51,11 +49,7 @@ type protector struct {
 
 // New returns a service that refuses requests until Start.
 func New(p *daemon.Process, protections Protections) *Service {
-	return &Service{proc: p, protections: protections}
-}
-
-func (s *Service) dir(machine string) string {
-	return filepath.Join(s.proc.Config.Data, "vms", machine)
+	return &Service{proc: p, protections: protections, changed: make(chan struct{}, 1)}
 }
 
 // Start resumes the protection of all stored VMs. The gateway must have opened its groups.
@@ -69,18 +63,26 @@ func (s *Service) Start() error {
 	s.protectors = map[string]*protector{}
 	s.proc.Closers.Add("VM protectors", s.close)
 	for _, e := range entries {
-		var r record
-		switch err := durable.ReadJSON(filepath.Join(s.dir(e.Name()), recordName), recordBytesMax, &r); {
+		switch r, err := load[record](s, s.file(e.Name())); {
 		case err == nil:
 			s.run(e.Name(), r)
 		case !errors.Is(err, os.ErrNotExist):
 			s.proc.EventsOf(e.Name())("error", "protection.damaged", fmt.Sprintf("VM %s is not copied, because its settings cannot be read: %v; to protect it again, run: weir protect vm NAME", e.Name(), err))
 		}
 	}
+	s.host, err = load[hostRecord](s, s.hostFile())
+	if !errors.Is(err, os.ErrNotExist) {
+		s.hostDamage = err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.stopScans = cancel
+	s.scanner.Go(func() { s.watch(ctx) })
 	return nil
 }
 
 func (s *Service) close() error {
+	s.stopScans()
+	s.scanner.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.protectors {
@@ -99,6 +101,7 @@ func (s *Service) run(machine string, r record) {
 	p := &protector{record: r, cancel: cancel, done: make(chan struct{})}
 	s.protectors[machine] = p
 	go func() {
+		defer s.scheduleScan()
 		defer close(p.done)
 		defer cancel()
 		source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
@@ -121,18 +124,6 @@ func (s *Service) active(machine string) *protector {
 		default:
 			return p
 		}
-	}
-	return nil
-}
-
-// store writes the record of a machine durably.
-func (s *Service) store(machine string, r record) error {
-	err := s.proc.Files.MkdirAll(s.dir(machine))
-	if err == nil {
-		err = s.proc.Files.ReplaceJSON(filepath.Join(s.dir(machine), recordName), r)
-	}
-	if err != nil {
-		return fmt.Errorf("storing the settings of VM %s: %w", machine, err)
 	}
 	return nil
 }

@@ -17,11 +17,13 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// options holds the flags.
+// vmOptions holds the flags.
 type vmOptions struct {
-	request api.VMProtect
-	scratch string
-	common  startFlags
+	request      api.VMProtect
+	scratch      string
+	exclude      []string
+	compareEvery time.Duration
+	common       startFlags
 }
 
 // vmCommand returns weir protect vm.
@@ -52,7 +54,10 @@ func vmCommand() *cobra.Command {
 		})
 	}
 	f := c.Flags()
-	f.BoolVar(&o.request.All, "all", false, "protect every VM that libvirt knows, except those that are or were protected")
+	f.BoolVar(&o.request.All, "all", false, "protect every VM that libvirt knows now or later, except those that are or were protected")
+	f.BoolVar(&o.request.Once, "once", false, "with --all: do not protect later VMs, even if an earlier --all asked for that")
+	f.StringSliceVar(&o.exclude, "exclude", nil, "do not copy this `DISK`, such as vdb; may be repeated")
+	f.DurationVar(&o.compareEvery, "compare-every", 0, "`TIME` within which all data is compared with the copy (default 7d, or the earlier setting)")
 	f.StringVar(&o.request.Machine, "as", "", "`NAME` of the machine and its group, if it should differ from the VM's")
 	f.StringVar(&o.request.Libvirt, "libvirt", "", "`URI` of the libvirt daemon (default qemu:///system)")
 	f.StringVar(&o.request.QMP, "qmp", "", "`PATH` of a QMP socket that only Weir uses, for a VM without libvirt")
@@ -75,6 +80,7 @@ func (o *vmOptions) complete(args []string) (err error) {
 		return err
 	}
 	o.request.Every, o.request.Reuse, o.request.Scratch = o.common.Every.Seconds(), o.common.Reuse, o.scratch
+	o.request.Exclude, o.request.CompareEvery = strings.Join(o.exclude, ","), o.compareEvery.Seconds()
 	if i := strings.LastIndex(o.scratch, ":"); i > strings.LastIndex(o.scratch, "/") {
 		o.request.Scratch = o.scratch[:i]
 		o.request.ScratchLimit, err = cli.ParseSize(o.scratch[i+1:])
@@ -83,6 +89,14 @@ func (o *vmOptions) complete(args []string) (err error) {
 }
 
 func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectResult, error) {
+	if o.request.All && o.common.Standby.Directory != "" { // the gateway needs the directory for later VMs
+		request := o.request
+		request.Standby = &o.common.Standby
+		result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: request})
+		if err == nil || !strings.Contains(err.Error(), `unknown field "standby"`) { // as release 0.3.0 replies
+			return result, err
+		}
+	}
 	result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: o.request})
 	for i := 0; i < len(result.Items) && err == nil; i++ {
 		result.Items[i], err = o.common.AddStandby(c.Context(), d, result.Items[i])

@@ -83,6 +83,9 @@ func showStatus(p *output.Printer, s api.Status) {
 		p.Line("")
 		render.Protections(p, machines)
 	}
+	for _, u := range s.UnprotectedVMs {
+		p.Line("  %s", u.Text())
+	}
 	if len(s.Groups) > groupsInFull {
 		p.Line("")
 		render.GroupTable(p, s.Glances())

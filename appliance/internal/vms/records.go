@@ -1,0 +1,90 @@
+package vms
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
+)
+
+// record is the stored request to protect a VM.
+type record struct {
+	Identity string `json:"identity"`
+	vm.Config
+}
+
+// hostRecord holds the decisions that outlive the protection of a single VM.
+type hostRecord struct {
+	// Rules holds the standing requests for all VMs, by the URI of their libvirt daemon.
+	Rules map[string]api.VMProtect `json:"rules,omitempty"`
+	// Machines names the latest machine of every VM that was ever protected, by UUID. No rule applies to these VMs, so that a rule
+	// cannot undo a stop, a cutover or the deletion of a group.
+	Machines map[string]string `json:"machines,omitempty"`
+}
+
+const (
+	recordName     = "vm.json"
+	hostRecordName = "vms.json"
+)
+
+func (s *Service) dir(machine string) string {
+	return filepath.Join(s.proc.Config.Data, "vms", machine)
+}
+
+func (s *Service) file(machine string) recordfile.File {
+	return recordfile.File(filepath.Join(s.dir(machine), recordName))
+}
+
+func (s *Service) hostFile() recordfile.File {
+	return recordfile.File(filepath.Join(s.proc.Config.Data, hostRecordName))
+}
+
+// load reads a record, and repairs a damaged copy. With an error, it returns the zero record.
+func load[R record | hostRecord](s *Service, file recordfile.File) (R, error) {
+	var r, zero R
+	object, err := file.Load(s.proc.Files, func(text string) { s.proc.Event("warning", "gateway.repaired", text) })
+	if err == nil {
+		err = file.Decode(object, &r)
+	}
+	if err != nil {
+		return zero, err
+	}
+	return r, nil
+}
+
+// store writes the record of a machine durably.
+func (s *Service) store(machine string, r record) error {
+	err := s.proc.Files.MkdirAll(s.dir(machine))
+	if err == nil {
+		err = s.file(machine).Write(s.proc.Files, r)
+	}
+	if err != nil {
+		return fmt.Errorf("storing the settings of VM %s: %w", machine, err)
+	}
+	return nil
+}
+
+// changeHost changes the host's record durably. The caller holds mu.
+func (s *Service) changeHost(change func(hostRecord)) error {
+	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}}
+	maps.Copy(next.Rules, s.host.Rules)
+	maps.Copy(next.Machines, s.host.Machines)
+	change(next)
+	if err := s.hostFile().Write(s.proc.Files, next); err != nil {
+		return fmt.Errorf("recording which VMs are protected: %w", err)
+	}
+	s.host, s.hostDamage = next, nil
+	return nil
+}
+
+// remember records that a VM of libvirt has been protected. It leaves a damaged record in place, so that the loss of the rules is
+// reported until a request for all VMs replaces them. The caller holds mu.
+func (s *Service) remember(uuid, machine string) error {
+	if uuid == "" || s.host.Machines[uuid] == machine || s.hostDamage != nil {
+		return nil
+	}
+	return s.changeHost(func(h hostRecord) { h.Machines[uuid] = machine })
+}
