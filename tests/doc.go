@@ -7,6 +7,8 @@
 //	compat/     checks the exported Go API against each release
 //	system/     starts the real binary and drives it with independent clients and kernels
 //	operator/   drives two gateways and a node with random commands, and checks them against a model
+//	administrator/
+//	            applies random libvirt commands to a protected VM, and checks every recovery point
 //	browser/    checks the web pages in Chromium
 //	bench/      measures Weir beside other servers; `make bench` runs it
 //	harness/    starts and stops the real binary, and builds test networks

@@ -1,13 +1,14 @@
 #!/bin/sh
 # Puts clients of the Debian release after bookworm (QEMU, libnbd, libiscsi, libvirt) into build/next-clients/bin, beside those that are
 # installed: hosts have both. They bring their own libraries, need no root, and change nothing else. Does nothing when they are there.
+# The unpacked packages in build/next-clients/root include libvirt's daemon, for tests/administrator.
 set -eu
 dir=${1:-$(dirname "$0")/../build/next-clients}
 release=trixie
-packages="qemu-utils libnbd-bin libiscsi-bin libvirt-clients libvirt-daemon-driver-qemu"
+packages="qemu-utils libnbd-bin libiscsi-bin libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu libvirt-daemon-driver-secret libvirt-daemon-driver-storage"
 programs="qemu-img qemu-io nbdinfo nbdcopy iscsi-test-cu iscsi-ls virsh"
 
-[ "$(cat "$dir/release" 2>/dev/null)" != "$release $programs" ] || exit 0
+[ "$(cat "$dir/release" 2>/dev/null)" != "$release $packages $programs" ] || exit 0
 fail() {
 	echo "tests/nextclients.sh: $*" >&2
 	echo "The clients of Debian $release are missing, so their tests are skipped. Fix the cause, and run tests/nextclients.sh again." >&2
@@ -24,7 +25,7 @@ if [ "$here" != bookworm ]; then # this machine's own are of that release, or la
 	for p in $programs; do
 		ln -s "$(command -v "$p" || fail "$p is missing: run tests/install.sh")" "$dir/bin/$p"
 	done
-	echo "$release $programs" >"$dir/release"
+	echo "$release $packages $programs" >"$dir/release"
 	exit 0
 fi
 
@@ -55,4 +56,4 @@ for p in $programs; do
 	chmod +x "$dir/bin/$p"
 done
 "$dir/bin/qemu-img" --version >/dev/null || fail "its programs do not run here"
-echo "$release $programs" >"$dir/release"
+echo "$release $packages $programs" >"$dir/release"
