@@ -113,6 +113,9 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	if config.Libvirt != "" {
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
 	}
+	if !continues {
+		start.Allocated = vm.Allocated(ctx, config)
+	}
 	if continues && old != nil && reflect.DeepEqual(old.record, r) { // its round is not interrupted
 		return s.protections.StartProtection(ctx, machine, start)
 	}
