@@ -66,7 +66,7 @@ var operations = []operation{
 }
 
 // needsPause holds the commands for which docs/guide/protect-vm.md prescribes weir protect pause.
-var needsPause = map[string]bool{"blockresize": true, "blockcopy": true, "blockcommit": true, "blockpull": true, "detach-disk": true}
+var needsPause = map[string]bool{"blockresize": true, "blockcopy": true, "blockcommit": true, "blockpull": true, "detach-disk": true, "snapshot-revert": true}
 
 func (w *world) overlay(path string, flags ...string) {
 	flags = append(flags, "--atomic", "--no-metadata", "--diskspec", system.name+",snapshot=external,file="+path)
