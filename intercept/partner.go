@@ -63,7 +63,7 @@ func (g *Group) CheckLog(ctx context.Context) error {
 			if written == nil {
 				continue
 			}
-			for _, e := range written.get().Append(nil, 0, 1<<62) {
+			for _, e := range written.get().Append(nil, 0, g.stacks.table.Load().size(b.number)) {
 				for at := e.Off; !e.Zero() && at < e.End() && ctx.Err() == nil; at += repairStep {
 					part := e.Clip(at, at+repairStep)
 					if g.content.readEntry(part, buf[:part.Len]) != nil {
