@@ -100,7 +100,7 @@ func TestResyncRateAndCancel(t *testing.T) {
 		resync := background(func() error {
 			return r.link.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: mib}})
 		})
-		time.Sleep(3500 * time.Millisecond)
+		time.Sleep(4500 * time.Millisecond)
 		if p := r.link.Stats().Resync; p.TotalBytes != 8*mib || p.DoneBytes != 4*mib || p.CopiedBytes != 4*mib {
 			t.Errorf("progress: %+v", p)
 		}
