@@ -2,7 +2,9 @@ package pair
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -25,7 +27,11 @@ func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway) erro
 		return err
 	}
 	st := s.seen.Load().state
-	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(st.Lost, g.FailedGroups())))) {
+	lost, err := s.expandLost(st.Lost)
+	if err != nil {
+		return err
+	}
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(lost, g.FailedGroups())))) {
 		kept, err := l.Keep(dir)
 		if err != nil {
 			return err
@@ -45,10 +51,31 @@ func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway) erro
 	return nil
 }
 
-// noteLost durably adds directories to state.Lost. The caller holds the mutex.
+// expandLost returns the directories that the entries of state.Lost stand for.
+func (s *Supervisor) expandLost(lost []string) ([]string, error) {
+	i := slices.Index(lost, s.opt.Groups)
+	if i < 0 {
+		return lost, nil
+	}
+	groups, err := os.ReadDir(filepath.Join(s.opt.Data, s.opt.Groups))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	dirs := slices.Concat(lost[:i], lost[i+1:])
+	for _, g := range groups {
+		dirs = append(dirs, filepath.Join(s.opt.Groups, g.Name()))
+	}
+	return dirs, nil
+}
+
+// noteLost durably adds directories to state.Lost. Beyond lostMax, the directory of the groups stands for all of them.
+// The caller holds the mutex.
 func (s *Supervisor) noteLost(dirs ...string) {
 	for _, dir := range dirs {
-		if s.state.hasPartner() && len(s.state.Lost) < lostMax && !slices.Contains(s.state.Lost, dir) {
+		if len(s.state.Lost) >= lostMax {
+			dir = s.opt.Groups
+		}
+		if s.state.hasPartner() && !slices.Contains(s.state.Lost, dir) {
 			s.state.Lost = append(slices.Clip(s.state.Lost), dir)
 			s.mustSave()
 			s.publish()

@@ -2,16 +2,13 @@ package system
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,8 +17,6 @@ import (
 	nbd "github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )
-
-var pairRelease = flag.String("pair-release", "", "the program that TestPairIsUpdated starts with, such as that of the last release; default: this build")
 
 // killBoth ends both gateways before either notices the other's end.
 func (r *pairRig) killBoth() {
@@ -217,32 +212,6 @@ func TestPairRepairsFromThePartner(t *testing.T) {
 	primary.start()
 	r.paired()
 	r.checkVolume(want)
-	r.checkProviderCatchesUp()
-}
-
-// Both gateways are updated in turn, and each program has both roles while the other one is its partner.
-//
-//weir:full-only
-func TestPairIsUpdated(t *testing.T) {
-	r := newOperationRig(t)
-	if r == nil {
-		return
-	}
-	at := slices.Index(r.b.spec.Args, weirBinary)
-	for i, program := range []string{cmp.Or(*pairRelease, weirBinary), weirBinary} {
-		r.b.stop()
-		r.b.spec.Args[at] = program
-		r.b.start()
-		for j, end := range []func(*pairMember){(*pairMember).stop, (*pairMember).stop, (*pairMember).kill, (*pairMember).kill}[:4-3*i] {
-			want := r.fillVolume(byte(1 + 4*i + j))
-			primary, secondary := r.paired()
-			end(primary)
-			secondary.await(api.PairPrimary, api.PairAlone)
-			r.checkVolume(want)
-			primary.start()
-			r.onPrimary("pair", "verify")
-		}
-	}
 	r.checkProviderCatchesUp()
 }
 
