@@ -79,6 +79,7 @@ const (
 	mapSuffix     = ".map"
 	sumsSuffix    = ".sums"
 	backupSuffix  = ".backup" // follows mapSuffix
+	lostSuffix    = ".lost"   // follows mapSuffix
 	copySuffix    = ".copy"
 	deletedSuffix = ".deleted"
 )

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/errkind"
 )
@@ -20,7 +21,8 @@ type Device struct {
 	base  Base
 	over  *overlay // nil if the clone is read-only
 
-	cached bool // see Options.Cached
+	cached bool                 // see Options.Cached
+	space  func() reserve.Space // of the data file
 }
 
 var _ target.Device = (*Device)(nil)
@@ -157,6 +159,7 @@ func (d *Device) close() error {
 	}
 	if err == nil {
 		o.writeBackup()
+		_ = o.lost.save() // the older list has all lost blocks too
 	}
 	if blocks, _ := o.check.damage(); blocks > 0 && err == nil {
 		err = o.recordScrub(0) // the list of damaged blocks is not stored, so the next start must find them again

@@ -19,12 +19,18 @@ const (
 // written to the clone. On success the whole volume is on stable storage in its data file or device, which is then a
 // plain disk, and the point is no longer read. After cancellation or a crash, another Fill resumes where this one
 // stopped. If done is not nil, it is called with the number of bytes in the overlay and the volume's size.
+//
+// A damaged block of the point is stored as poison (see Lost), and each later Fill tries it again. Fill stops with
+// target.ErrNoSpace at the file system's reserve, which stays free for the writes of hosts.
 func (d *Device) Fill(ctx context.Context, done func(bytes, size int64)) error {
 	leave, err := d.enter(0, 0, true)
 	if err != nil {
 		return err
 	}
 	leave()
+	if err := d.refillLost(ctx); err != nil {
+		return err
+	}
 	f := filler{d: d, o: d.over, done: done}
 	for off, n := int64(0), int64(fillRange); off < d.spec.Size; {
 		if err := f.fill(ctx, off, min(off+n, d.spec.Size)); err != nil {
@@ -83,6 +89,11 @@ func (f *filler) absent(ctx context.Context, off, end int64) error {
 				return err
 			}
 			n, data := f.next(at, e)
+			if data {
+				if err := f.d.space().Check("its next step", n); err != nil {
+					return err
+				}
+			}
 			if err := f.step(at, n, data); err != nil {
 				return err
 			}
@@ -136,12 +147,16 @@ func (f *filler) step(off, n int64, data bool) error {
 func (o *overlay) fillData(first, count uint64) error {
 	off := int64(first) * BlockBytes
 	p := make([]byte, min(int64(count)*BlockBytes, o.size-off))
-	if err := o.base.ReadAt(p, off); err != nil {
-		return ioError("read", off, len(p), err)
+	if err := o.salvage(p, off); err != nil {
+		return err
 	}
 	return o.eachAbsent(first, count, func(b, n uint64) error {
 		at := int64(b-first) * BlockBytes
-		return o.install(absent, b, p[at:min(at+int64(n)*BlockBytes, int64(len(p)))])
+		part := p[at:min(at+int64(n)*BlockBytes, int64(len(p)))]
+		if err := o.lost.announce(part, off+at); err != nil {
+			return err
+		}
+		return o.install(absent, b, part)
 	})
 }
 

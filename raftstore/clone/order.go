@@ -40,7 +40,7 @@ func (d *Device) FillMetadata(ctx context.Context, done func(bytes, size int64))
 	return d.Flush()
 }
 
-// padded wraps a Device so that bytes beyond its end read as zeroes.
+// padded wraps a Device so that bytes beyond its end read as zeroes. So do damaged ranges, which affects only the order of the fill.
 type padded struct{ d *Device }
 
 func (p padded) ReadAt(b []byte, off int64) error {
@@ -49,5 +49,9 @@ func (p padded) ReadAt(b []byte, off int64) error {
 	if n == 0 {
 		return nil
 	}
-	return p.d.ReadAt(b[:n], off)
+	if err := p.d.ReadAt(b[:n], off); !isMediumError(err) {
+		return err
+	}
+	clear(b)
+	return nil
 }

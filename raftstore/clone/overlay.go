@@ -36,6 +36,7 @@ type overlay struct {
 	data  vfs.File
 	maps  *mapFile
 	check *integrity
+	lost  *lostList
 
 	closeMu sync.RWMutex // read-locked by every call, locked by close
 	gate    sync.RWMutex // read-locked during each change, locked by cut and rewrite
@@ -54,8 +55,8 @@ type overlay struct {
 	closed        bool        // guarded by closeMu
 }
 
-func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, check *integrity, present *blockSet) *overlay {
-	return &overlay{base: base, size: size, data: data, maps: maps, check: check, present: present,
+func newOverlay(base Base, size int64, data vfs.File, maps *mapFile, check *integrity, lost *lostList, present *blockSet) *overlay {
+	return &overlay{base: base, size: size, data: data, maps: maps, check: check, lost: lost, present: present,
 		open: new(blockSet), flushing: new(blockSet)}
 }
 

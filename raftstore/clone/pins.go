@@ -56,7 +56,7 @@ func (s *Set) reconcilePins(ctx context.Context) error {
 	pinned := map[ident.UUID]bool{}
 	wanted := map[ident.UUID]*Spec{}
 	for _, c := range s.List() {
-		if !c.Filled() {
+		if c.needsPoint() {
 			wanted[c.spec.ID] = c.spec
 		} else {
 			s.end(c.spec.ID)
@@ -87,10 +87,10 @@ func (s *Set) reconcilePins(ctx context.Context) error {
 	return nil
 }
 
-// Needs reports whether the pin belongs to a clone in this Set that is not yet filled.
+// Needs reports whether the pin belongs to a clone in this Set that is not yet filled, or has lost blocks.
 func (s *Set) Needs(id ident.UUID) bool {
 	for _, c := range s.List() {
-		if c.spec.ID == id && !c.Filled() {
+		if c.spec.ID == id && c.needsPoint() {
 			return true
 		}
 	}

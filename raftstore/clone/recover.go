@@ -86,7 +86,7 @@ func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, prese
 	if err := sums.update(func(h *sumsHeader) { h.generation = m.generation() }); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", f.sums(v), err), m.close(), sums.f.Close())
 	}
-	return newOverlay(base, h.size, data, m, newIntegrity(sums, dirty), present), nil
+	return newOverlay(base, h.size, data, m, newIntegrity(sums, dirty), f.openLostList(v), present), nil
 }
 
 // recovery finds the uncommitted blocks that reached the data file, and adds them to the committed set.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target/errkind"
 )
 
@@ -37,6 +38,9 @@ type Options struct {
 	// a host keeps running, the host silently loses its unflushed writes.
 	Cached bool
 
+	// Space measures the file system of a data file, so that fills can leave its reserve free. The default is unlimited space.
+	Space func(path string) reserve.Space
+
 	FS     vfs.FS       // default: the operating system's
 	Logger *slog.Logger // default: discard
 	Now    func() time.Time
@@ -48,6 +52,9 @@ type Options struct {
 func (o *Options) fill() {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
+	}
+	if o.Space == nil {
+		o.Space = func(string) reserve.Space { return reserve.Space{} }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -162,6 +169,7 @@ func (s *Set) assemble(spec *Spec, overlayOf func(*Volume, Base) (*overlay, erro
 	for i := range spec.Volumes {
 		v := &spec.Volumes[i]
 		d := &Device{name: v.Name + "@" + spec.Name, clone: spec.ID, group: spec.Point.Group, spec: *v, base: s.opt.Base(spec.Point, *v), cached: s.opt.Cached}
+		d.space = func() reserve.Space { return s.opt.Space(s.files(spec.ID).content(v)) }
 		if !spec.ReadOnly {
 			var err error
 			if d.over, err = overlayOf(v, d.base); err != nil {
@@ -265,7 +273,7 @@ func writeFile(fsys vfs.FS, name string, b []byte) error {
 	return f.Close()
 }
 
-// Fill copies the point into every volume of a clone, and then releases the point's pin. It copies the metadata of all
+// Fill copies the point into every volume of a clone, and then releases the point's pin unless blocks are lost. It copies the metadata of all
 // volumes first. See Device.FillMetadata and Device.Fill.
 func (s *Set) Fill(ctx context.Context, name string, done func(volume string, bytes, size int64)) error {
 	c := s.Find(name)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/intercept/vfs"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target"
 )
 
@@ -58,7 +59,7 @@ func TestFillThin(t *testing.T) {
 	ok(o.store([]byte{9}, 11<<40)) // data without a record, as a crash leaves it
 	data := &countedFile{File: o.data}
 	o.data = data
-	ok((&Device{spec: v, over: o}).Fill(t.Context(), nil))
+	ok((&Device{spec: v, over: o, space: func() reserve.Space { return reserve.Space{} }}).Fill(t.Context(), nil))
 	if t.Logf("%d questions, %d bytes read, %d punches and syncs", base.asked, base.read, data.calls); base.asked > 40 ||
 		base.read > 4*BlockBytes || data.calls > 60 {
 		t.Error("the work follows the size of the volume")

@@ -143,16 +143,17 @@ func (o *overlay) store(p []byte, off int64) error {
 	if err == nil {
 		_, err = o.data.WriteAt(p, off)
 	}
-	return o.changed("write", b, n, err)
+	return o.changed("write", b, n, p, err)
 }
 
-// changed ends a change of n blocks that had the result err.
-func (o *overlay) changed(what string, b, n uint64, err error) error {
+// changed ends a change of n blocks that had the result err. p is their new content, or nil for zeroes.
+func (o *overlay) changed(what string, b, n uint64, p []byte, err error) error {
 	if err != nil {
 		o.resumAfterFailure(b, n)
 		return ioError(what, int64(b)*BlockBytes, int(n)*BlockBytes, err)
 	}
 	o.check.overwritten(b, n)
+	o.lost.update(int64(b)*BlockBytes, int64(n)*BlockBytes, p)
 	return nil
 }
 
@@ -268,7 +269,7 @@ func (o *overlay) clear(b, n uint64, allocated bool) error {
 		if err == nil {
 			err = o.check.sums.zero(b, n)
 		}
-		return o.changed("zero", b, n, err)
+		return o.changed("zero", b, n, nil, err)
 	}
 	for off < end {
 		part := min(end-off, int64(len(zeroes)))
