@@ -16,6 +16,8 @@ type Clone struct {
 	Filled    bool          `json:"filled" doc:"the clone holds all of its data, and no longer needs its point"`
 	Volumes   []CloneVolume `json:"volumes"`
 	Error     string        `json:"error,omitempty" doc:"why the clone is not served"`
+
+	LostRanges VolumeRanges `json:"lost_ranges,omitempty" doc:"the first 1024 ranges of each volume for which the fill has found no good copy; reads of them fail"`
 }
 
 // CloneVolume is a volume of a clone.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -37,6 +38,39 @@ type Failover struct {
 	Clone   *MigrationClone `json:"clone,omitempty" doc:"serves the volumes that have no entry in disks, and fills their new disks in the background"`
 	Newest  Point           `json:"newest,omitzero" doc:"the newest point, if the machine starts from an earlier one"`
 	Changed []string        `json:"changed_volumes,omitempty" doc:"volumes that were created, deleted or resized between the two points"`
+
+	LostRanges VolumeRanges `json:"lost_ranges,omitempty" doc:"the known ranges of the point whose data is lost; the disks have, or will get, a marker text there"`
+	Error      string       `json:"error,omitempty" doc:"why this node cannot read its record of the failover; the point and the disks are then unknown"`
+}
+
+// VolumeRange is a run of bytes in a volume.
+type VolumeRange struct {
+	Volume string `json:"volume"`
+	Off    int64  `json:"off"`
+	Len    int64  `json:"len"`
+}
+
+// VolumeRanges lists ranges of several volumes.
+type VolumeRanges []VolumeRange
+
+// Append adds ranges of one volume.
+func (l VolumeRanges) Append(volume string, ranges ...Range) VolumeRanges {
+	for _, r := range ranges {
+		l = append(l, VolumeRange{volume, r.Off, r.Len})
+	}
+	return l
+}
+
+// Text names the first ranges, and counts the others.
+func (l VolumeRanges) Text() string {
+	var parts []string
+	for _, r := range l[:min(len(l), 4)] {
+		parts = append(parts, fmt.Sprintf("%d bytes at %d of volume %s", r.Len, r.Off, r.Volume))
+	}
+	if more := len(l) - len(parts); more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // FailoverList is the response of listFailovers.

@@ -21,7 +21,11 @@ func FinishedFailover(ctx context.Context, d FailoverLister, name string) (api.F
 		return api.Failover{}, err
 	}
 	for _, f := range list {
-		if (f.Name == name || f.ID == name) && f.State == api.FailoverDone {
+		switch {
+		case f.Name != name && f.ID != name:
+		case f.Error != "":
+			return api.Failover{}, errors.New(f.Error)
+		case f.State == api.FailoverDone:
 			return f, nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -71,8 +73,8 @@ func New(p *daemon.Process, c *cluster.Client, groups Groups, pins *cluster.Pinn
 func (s *CloneManager) Start() error {
 	set, err := clone.Open(clone.Options{
 		FS: s.proc.Files.FS(), Dir: filepath.Join(s.proc.Config.Data, "clones"), Pins: s.pins.ForClones(), Base: s.basePoint,
-		Cached: s.proc.Config.Writes == config.WritesCached,
-		Now:    s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"), ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
+		Cached: s.proc.Config.Writes == config.WritesCached, Space: reserve.Measure,
+		Now: s.proc.Clock.Now, Logger: s.proc.Log.With("room", "clones"), ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
 	})
 	if err != nil {
 		return err
@@ -185,7 +187,7 @@ func (s *CloneManager) Clones(context.Context) ([]api.Clone, error) {
 func (s *CloneManager) describeClone(c *clone.Clone) api.Clone {
 	spec := c.Spec()
 	out := api.Clone{ID: spec.ID.String(), Name: spec.Name, Group: spec.Group, GroupID: spec.Point.Group.String(), Point: describe.Point(spec.Point), PointName: spec.PointName,
-		ReadOnly: spec.ReadOnly, Created: spec.Created, OwnBytes: c.OwnBytes(), Filled: c.Filled()}
+		ReadOnly: spec.ReadOnly, Created: spec.Created, OwnBytes: c.OwnBytes(), Filled: c.Filled(), LostRanges: lostRanges(c)}
 	if err := c.Err(); err != nil {
 		out.Error = err.Error()
 	}
@@ -306,19 +308,44 @@ func (s *CloneManager) DeleteClone(_ context.Context, name string, force bool) e
 	if c == nil {
 		return fmt.Errorf("%w: clone %q", api.ErrNotFound, name)
 	}
-	for _, d := range c.Devices() {
-		if who := s.hosts.AttachedTo(d.Name()); who != "" && !force {
-			return api.Advise(fmt.Errorf("%w: clone %s is attached by %s", api.ErrConflict, d.Name(), who), "detach it there first, or force it")
-		}
-		if place := d.Spec().Place; place != "" && d.OwnBytes() > 0 && !d.Filled() && !force {
-			return api.Advise(fmt.Errorf("%w: %s holds what was written to %s, but not all of its content", api.ErrConflict, place, d.Name()),
-				"complete it first: weir clone fill %s; or force the deletion, which discards what was written", shell.Word(name))
-		}
+	if err := s.checkDeletion(c); err != nil && !force {
+		return err
 	}
 	if err := set.Delete(name); err != nil {
 		return apierr.FromCluster(err)
 	}
 	s.proc.Event("info", "clone.deleted", "clone "+name+" is no longer served")
+	return nil
+}
+
+// checkDeletion refuses to delete a clone that is in use, or without which the disks that it fills would be incomplete or wrong.
+func (s *CloneManager) checkDeletion(c *clone.Clone) error {
+	name := c.Spec().Name
+	if err := c.Err(); err != nil && !c.Spec().ReadOnly {
+		return api.Advise(fmt.Errorf("%w: clone %s is not served, and may hold the only record of a machine's writes: %v", api.ErrConflict, name, err),
+			"make the file available again and restart; or force the deletion, which discards what was written")
+	}
+	for _, d := range c.Devices() {
+		if who := s.hosts.AttachedTo(d.Name()); who != "" {
+			return api.Advise(fmt.Errorf("%w: clone %s is attached by %s", api.ErrConflict, d.Name(), who), "detach it there first, or force it")
+		}
+		place := d.Spec().Place
+		if place == "" {
+			continue
+		}
+		_, missing := os.Stat(place)
+		switch fault := c.Fault(); {
+		case d.OwnBytes() > 0 && !d.Filled():
+			return api.Advise(fmt.Errorf("%w: %s holds what was written to %s, but not all of its content", api.ErrConflict, place, d.Name()),
+				"complete it first: weir clone fill %s; or force the deletion, which discards what was written", shell.Word(name))
+		case d.OwnBytes() > 0 && missing != nil:
+			return api.Advise(fmt.Errorf("%w: %s was moved or removed, so clone %s may have the only copy of its content", api.ErrConflict, place, name),
+				"copy the export %s before the daemon stops; if you have the file elsewhere, force the deletion", d.Name())
+		case fault != nil:
+			return api.Advise(fmt.Errorf("%w: without clone %s, its disks would return damaged data without an error: %v", api.ErrConflict, name, fault),
+				"restore the affected files in the machine first; or force the deletion, which keeps the disks as they are")
+		}
+	}
 	return nil
 }
 
@@ -338,6 +365,6 @@ func (s *CloneManager) FillClone(ctx context.Context, name string, report func(a
 	if c == nil {
 		return api.Clone{}, fmt.Errorf("%w: clone %q was deleted when it had just been filled", api.ErrNotFound, name)
 	}
-	s.proc.Event("info", "clone.filled", "clone "+name+" is filled, and no longer needs its point")
+	s.reportFilled(c, "is filled, and no longer needs its point")
 	return s.describeClone(c), nil
 }

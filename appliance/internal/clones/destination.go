@@ -76,7 +76,7 @@ func (s *CloneManager) KeepFilling(name string, done func() error) {
 				return ctx.Err()
 			}
 			if s.fills.setFailure(name, err); err == nil {
-				s.proc.Event("info", "clone.filled", "clone "+name+" has filled its disks")
+				s.reportFilled(c, "has filled its disks")
 				return nil
 			}
 			s.proc.Log.Warn("cannot fill a clone; trying again", "clone", name, "error", err)
@@ -113,4 +113,12 @@ func (s *CloneManager) AttachedTo(name string) string {
 		}
 	}
 	return ""
+}
+
+// LostBlocks returns the ranges for which the fill of a clone has found no good copy.
+func (s *CloneManager) LostBlocks(name string) api.VolumeRanges {
+	if c := s.set.Find(name); c != nil {
+		return lostRanges(c)
+	}
+	return nil
 }

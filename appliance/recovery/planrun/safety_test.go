@@ -3,9 +3,11 @@ package planrun
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -147,4 +149,13 @@ func TestBootedMachineKeepsRunning(t *testing.T) {
 	n.finish()
 	n.expect(api.ResultStarted, api.ResultStarted)
 	n.expectOneStart()
+}
+
+func TestMissingFirmware(t *testing.T) {
+	c := readinessCheck{hosts: newHostSet(offlineNode(t).engine.Hypervisors)}
+	defer c.hosts.close()
+	c.checkMachine(t.Context(), c.hosts["kvm1"], hypervisor.Host{}, "gw/db", "gw-db", api.MachineDefinition{Firmware: api.FirmwareUEFI})
+	if !strings.Contains(fmt.Sprint(c.Problems), "needs the firmware") {
+		t.Error(c.Problems)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -67,10 +68,10 @@ func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.G
 		return nil, err
 	}
 	if in.DryRun {
-		if err := b.check(ctx, in); err != nil {
+		if err := s.check(ctx, b, in); err != nil {
 			return nil, err
 		}
-		return b.plans(), nil
+		return s.results(ctx, b), nil
 	}
 	for _, f := range b {
 		var end func()
@@ -87,7 +88,7 @@ func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.G
 			return nil, err
 		}
 	}
-	if err := b.check(ctx, in); err != nil {
+	if err := s.check(ctx, b, in); err != nil {
 		return nil, err
 	}
 	for _, f := range b {
@@ -95,7 +96,10 @@ func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.G
 			return nil, err
 		}
 	}
-	return b.execute(ctx)
+	if err := b.execute(ctx); err != nil {
+		return nil, err
+	}
+	return s.results(ctx, b), nil
 }
 
 // newBatch returns a failover for each group, with the disks and exclusions that concern its volumes.
@@ -155,7 +159,7 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 
 // check plans the clones, and returns why the request is refused, for all groups at once.
 // A dry run may look at a gateway that is still online.
-func (b batch) check(ctx context.Context, in api.FailoverGroupsRequest) error {
+func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsRequest) error {
 	var problems, advice []string
 	var first error
 	for _, f := range b {
@@ -177,14 +181,17 @@ func (b batch) check(ctx context.Context, in api.FailoverGroupsRequest) error {
 			}
 		}
 	}
-	if len(problems) <= 1 {
+	switch len(problems) {
+	case 0:
+		return s.checkSpace(ctx, b)
+	case 1:
 		return first
 	}
 	return api.Advise(fmt.Errorf("%w: nothing was failed over:\n%s", api.ErrConflict, strings.Join(problems, "\n")), "%s", api.Steps(advice...))
 }
 
 // execute fences the groups and releases their disks. A group that fails does not stop the others.
-func (b batch) execute(ctx context.Context) ([]api.Failover, error) {
+func (b batch) execute(ctx context.Context) error {
 	errs := make([]error, len(b))
 	for i, f := range b {
 		errs[i] = f.fence(ctx)
@@ -206,20 +213,19 @@ func (b batch) execute(ctx context.Context) ([]api.Failover, error) {
 			done = append(done, f)
 		}
 	}
-	switch err := errors.Join(errs...); {
-	case err == nil:
-		return b.plans(), nil
-	case len(done) > 0:
-		return nil, fmt.Errorf("%w\nthe failover of %s is complete; repeat the command for only those groups to list their disks", err, done.names())
-	default:
-		return nil, err
+	err := errors.Join(errs...)
+	if err != nil && len(done) > 0 {
+		return fmt.Errorf("%w\nthe failover of %s is complete; repeat the command for only those groups to list their disks", err, done.names())
 	}
+	return err
 }
 
-func (b batch) plans() (out []api.Failover) {
-	for _, f := range b {
-		out = append(out, f.plan)
-	}
+func (s *Coordinator) results(ctx context.Context, b batch) []api.Failover {
+	out := make([]api.Failover, len(b))
+	daemon.InParallel(len(b), func(i int) {
+		out[i] = b[i].plan
+		out[i].LostRanges = s.lostRanges(ctx, b[i].site, b[i].group, out[i])
+	})
 	return out
 }
 

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -25,26 +27,10 @@ type Clones interface {
 	ServeDestination(ctx context.Context, p *rpc.PointInfo, in api.CloneCreate) error
 	Destination(name string) *api.MigrationClone
 	KeepFilling(name string, done func() error)
+	LostBlocks(name string) api.VolumeRanges
 	AttachedTo(name string) string
 	DeleteClone(ctx context.Context, name string, force bool) error
 }
-
-// cloneRecord is the clone on which a failover starts a machine, in DATA/failovers/GROUP/clone.json. It is stored before the clone
-// is created. The files of a failover are specified in docs/format-recovery.md.
-type cloneRecord struct {
-	Term    uint64            `json:"term"` // as in released
-	Name    string            `json:"name"`
-	Point   api.Point         `json:"point"`
-	Chosen  bool              `json:"chosen"` // an operator has chosen the point, so no standby disk is used
-	Places  map[string]string `json:"places"` // by volume
-	Without []string          `json:"without,omitempty"`
-	Changed []string          `json:"changed,omitempty"` // see api.Failover
-}
-
-const cloneFile = "clone.json"
-
-// filledMarker returns the file whose existence shows that a clone has filled its disks. The clone itself may be deleted then.
-func filledMarker(dir, clone string) string { return filepath.Join(dir, clone+".filled") }
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
@@ -52,47 +38,38 @@ func exists(path string) bool {
 }
 
 // keepFilling fills a clone whose record is in dir.
-func keepFilling(clones Clones, dir, name string) {
-	if marker := filledMarker(dir, name); !exists(marker) {
-		clones.KeepFilling(name, func() error { return durable.Replace(marker, nil) })
+func keepFilling(files durable.Files, clones Clones, dir, name string) {
+	if !isFilled(dir, name) {
+		clones.KeepFilling(name, func() error { return writeRecord(files, dir, name+filledSuffix, filledRecord{clones.LostBlocks(name)}) })
 	}
 }
 
-// ResumeFills continues to fill the disks of failovers after a restart. The clones must be open.
+// ResumeFills repairs the records of failovers after a restart, and continues to fill their disks. The clones must be open, and no
+// failover may be running.
 func (s *Coordinator) ResumeFills() {
 	dirs, _ := os.ReadDir(recordsDir(s.proc.Config.Data)) // it does not exist before the first failover
 	for _, entry := range dirs {
-		var rec cloneRecord
 		dir := filepath.Join(recordsDir(s.proc.Config.Data), entry.Name())
-		if err := durable.ReadJSON(filepath.Join(dir, cloneFile), releasedBytesMax, &rec); err == nil {
-			keepFilling(s.clones, dir, rec.Name)
-		} else if !errors.Is(err, os.ErrNotExist) {
-			s.proc.Log.Warn("cannot read the record of a failover; complete its disks with weir clone fill", "error", err)
+		for _, name := range termFiles {
+			if err := s.repairRecord(dir, name); err != nil {
+				s.proc.Event("error", "failover.damaged", fmt.Sprintf("the record of a failover cannot be read, but its disks and its clone are unchanged: %v", err))
+			}
+		}
+		if rec, err := readRecord[cloneRecord](dir, cloneFile); err == nil && rec.Name != "" {
+			_ = s.repairRecord(dir, rec.Name+filledSuffix) // it counts even without content
+			keepFilling(s.proc.Files, s.clones, dir, rec.Name)
 		}
 	}
-}
-
-// storedClone returns the record of the clone of the group's current failover, or nil.
-func (s standbySite) storedClone(g *rpc.GroupStatus) (*cloneRecord, error) {
-	if !describe.FailedOver(g) {
-		return nil, nil
-	}
-	var rec cloneRecord
-	err := durable.ReadJSON(filepath.Join(s.recordDir(g), cloneFile), releasedBytesMax, &rec)
-	if errors.Is(err, os.ErrNotExist) || err == nil && rec.Term != g.GetTerm() {
-		return nil, nil
-	}
-	return &rec, err
 }
 
 // describeClone returns the state of a recorded or planned clone. present is false if it has not been created, or was deleted before
 // it had filled its disks.
 func (s standbySite) describeClone(g *rpc.GroupStatus, rec *cloneRecord) (c *api.MigrationClone, present bool) {
 	if c = s.clones.Destination(rec.Name); c != nil {
-		c.Filled = c.Filled && exists(filledMarker(s.recordDir(g), rec.Name)) // only then may the operator delete the clone
+		c.Filled = c.Filled && isFilled(s.recordDir(g), rec.Name) // only then may the operator delete the clone
 		return c, true
 	}
-	c = &api.MigrationClone{Name: rec.Name, Node: s.node, Filled: exists(filledMarker(s.recordDir(g), rec.Name))}
+	c = &api.MigrationClone{Name: rec.Name, Node: s.node, Filled: isFilled(s.recordDir(g), rec.Name)}
 	for _, volume := range slices.Sorted(maps.Keys(rec.Places)) {
 		c.Volumes = append(c.Volumes, api.MigrationCloneVolume{Volume: volume, Place: rec.Places[volume]})
 	}
@@ -188,6 +165,8 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 			}
 		}
 		in.Instant = true
+	} else if err := f.checkUnrecordedDisks(); err != nil {
+		return err
 	}
 	if f.point == nil && !in.Instant {
 		return nil
@@ -205,6 +184,34 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 	}
 	rec.Point, f.planned, f.onlyClone = describePoint(point), rec, rec.Chosen
 	return f.load(f.site)
+}
+
+func (f *failover) firstCloneName() string { return "failover-" + f.plan.ID[:8] }
+
+// checkUnrecordedDisks refuses a fenced group that has the disks of a failover at this node, but no record for its term. The records may be
+// lost, or a recovery of the cluster may have changed the term.
+func (f *failover) checkUnrecordedDisks() error {
+	if _, recorded := f.site.recordedLoss(f.group); recorded || f.in.Force || f.plan.State != api.FailoverFenced {
+		return nil
+	}
+	earlier, err := readRecord[cloneRecord](f.site.recordDir(f.group), cloneFile)
+	name := cmp.Or(earlier.Name, f.firstCloneName())
+	standby, standbyErr := readRecord[released](f.site.recordDir(f.group), releasedFile)
+	if err := cmp.Or(err, standbyErr); err != nil || standby.Term == f.group.GetTerm() { // release 0.2.0 records no loss
+		return err
+	}
+	places, keep := slices.Sorted(maps.Values(earlier.Places)), "keep the machine on those disks"
+	if f.site.clones.Destination(name) != nil {
+		places, keep = []string{"clone " + name}, api.Step(keep+"; to list the exports of the clone", "weir clone list")
+	}
+	for _, d := range standby.Disks {
+		places = append(places, d.Place)
+	}
+	if len(places) == 0 {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: group %s was already failed over to %s, and other disks would lack what its machine has written there", api.ErrConflict, f.plan.Name, strings.Join(places, ", ")),
+		"%s", api.Steps(keep, "to start without those writes, add --force; the earlier disks are kept"))
 }
 
 // newClone chooses the volumes, the name and the paths of a clone. It returns nil if standby disks cover all volumes.
@@ -234,7 +241,7 @@ func (f *failover) newClone(dir string) (*cloneRecord, error) {
 	}
 	// An earlier clone and its files may hold a machine's writes, so their names are never reused.
 	for n, taken := 1, true; taken; n++ {
-		rec.Name = "failover-" + f.plan.ID[:8]
+		rec.Name = f.firstCloneName()
 		if n > 1 {
 			rec.Name += fmt.Sprint("-", n)
 		}
@@ -335,7 +342,7 @@ func (f *failover) serveClone(ctx context.Context) error {
 	if f.plan.Clone == nil {
 		return nil
 	}
-	keepFilling(f.site.clones, f.site.recordDir(f.group), f.plan.Clone.Name)
+	keepFilling(f.proc.Files, f.site.clones, f.site.recordDir(f.group), f.plan.Clone.Name)
 	return f.until(ctx, func() (bool, error) {
 		switch c := f.plan.Clone; {
 		case c == nil:
@@ -364,7 +371,7 @@ func (f *failover) createClone(ctx context.Context) error {
 	}
 	rec := f.planned
 	rec.Term, rec.Point = f.group.GetTerm(), describePoint(point)
-	if err := f.saveFile(filepath.Join(f.site.recordDir(f.group), cloneFile), rec); err != nil {
+	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), cloneFile, *rec); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)

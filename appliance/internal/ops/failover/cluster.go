@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -41,6 +42,10 @@ type Points interface {
 	PointAt(ctx context.Context, group ident.GroupID, t, now time.Time) (*rpc.PointInfo, error)
 	// ExactPoint returns the point that has the end and the digest of p.
 	ExactPoint(ctx context.Context, group ident.GroupID, p api.Point) (*rpc.PointInfo, error)
+	// LostRanges returns the ranges of p that are known to have no good copy.
+	LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error)
+	// DataBytes returns the size of a volume at p without its holes.
+	DataBytes(ctx context.Context, p *rpc.PointInfo, volume string) (int64, error)
 }
 
 // StandbyDisks manages the standby disks of all nodes.
@@ -115,4 +120,17 @@ func (c clusterAdapter) CompareDisk(ctx context.Context, d api.Disk, report func
 
 func (c clusterAdapter) DetachDisk(ctx context.Context, d api.Disk) error {
 	return cluster.PromoteDisk(ctx, c.client, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+}
+
+func (c clusterAdapter) LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error) {
+	return pointdev.LostInVolumes(ctx, c.client.Calls, p)
+}
+
+func (c clusterAdapter) DataBytes(ctx context.Context, p *rpc.PointInfo, volume string) (int64, error) {
+	d, err := pointdev.At(c.client.Calls, p, volume, cluster.PointLabel(p))
+	if err != nil {
+		return 0, err
+	}
+	n, err := d.DataBytes(ctx)
+	return n, apierr.FromCluster(err)
 }

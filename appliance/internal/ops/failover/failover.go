@@ -16,8 +16,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -38,11 +38,12 @@ type Coordinator struct {
 	cluster Cluster
 	clones  Clones
 	gate    *gate.Gate // shared by all groups
+	space   func(path string) reserve.Space
 }
 
 // New returns the failover service of a provider node.
 func New(p *daemon.Process, c Cluster, clones Clones) *Coordinator {
-	return &Coordinator{proc: p, cluster: c, clones: clones, gate: gate.New("")}
+	return &Coordinator{proc: p, cluster: c, clones: clones, gate: gate.New(""), space: reserve.Measure}
 }
 
 // failover is one attempt to fail a group over to its standby disks. Every step can be repeated, so the next attempt finishes an
@@ -114,7 +115,7 @@ func (f *failover) allowed() error {
 
 // prepare does all that can fail before the fence.
 func (f *failover) prepare(ctx context.Context) error {
-	if err := os.MkdirAll(f.site.recordDir(f.group), 0o700); err != nil {
+	if err := f.prepareRecords(); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	if err := f.forgetUndetached(); err != nil || len(f.in.Disks) == 0 || f.onlyClone {
@@ -210,7 +211,7 @@ func (f *failover) fence(ctx context.Context) error {
 	}
 	f.proc.Event("warning", "failover.fenced", fmt.Sprintf("group %s is failed over at point %d, and fenced on gateway %s; lost: %s",
 		f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway, f.plan.Loss.Text()))
-	if err := durable.ReplaceJSON(f.site.lossPath(f.group), recordedLoss{r.GetTerm(), f.plan.Loss}); err != nil {
+	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), lossFile, recordedLoss{r.GetTerm(), f.plan.Loss}); err != nil {
 		f.proc.Log.Warn("cannot record what the failover has lost", "group", f.plan.Name, "error", err) // the machines matter more
 	}
 	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
@@ -320,9 +321,6 @@ func (f *failover) forgetUndetached() error {
 }
 
 // save stores rec durably.
-func (f *failover) save(rec released) error { return f.saveFile(f.site.releasedPath(f.group), rec) }
-
-// saveFile durably stores a record in the group's directory, which may be new.
-func (f *failover) saveFile(path string, rec any) error {
-	return errors.Join(durable.ReplaceJSON(path, rec), durable.SyncOSDir(filepath.Dir(filepath.Dir(path))), durable.SyncOSDir(f.site.data))
+func (f *failover) save(rec released) error {
+	return writeRecord(f.proc.Files, f.site.recordDir(f.group), releasedFile, rec)
 }

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -161,7 +163,8 @@ func TestRelease(t *testing.T) {
 	scenario(t, "disks of an earlier failover", func(s *fakeSite) {
 		s.succeeds(request{})
 		s.shop.Term += 2
-		s.refuses(request{}, "no usable standby disk")
+		s.refuses(request{Instant: true}, "already failed over to "+filepath.Join(s.dir, "db"))
+		s.refuses(request{Force: true}, "no usable standby disk")
 	})
 }
 
@@ -235,5 +238,52 @@ func TestClone(t *testing.T) {
 		s.refuses(good, "not ready", "fence shop", "clone 10")
 		s.finishFills()
 		s.succeeds(good, "delete clone")
+	})
+}
+
+func TestNewDisksMustFit(t *testing.T) {
+	available := func(s *fakeSite, n int64) {
+		s.space = func(path string) reserve.Space { return reserve.Space{Path: path, Size: 300 << 20, Free: 100<<20 + n} }
+	}
+	scenario(t, "clones of two groups", func(s *fakeSite) {
+		s.addGroup("web", "x")
+		available(s, 1<<20)
+		for _, dryRun := range []bool{true, false} {
+			s.refuses(request{Groups: []string{"gw"}, At: "good", DryRun: dryRun, Force: true}, "needs 1.5 MiB")
+		}
+		s.succeeds(request{At: "good"})
+		available(s, 0)
+		s.succeeds(request{At: "good"})
+	})
+	scenario(t, "standby disk", func(s *fakeSite) {
+		available(s, 0)
+		s.refuses(request{Disks: map[string]string{"db": filepath.Join(s.dir, "new")}}, "needs 512 KiB")
+		s.succeeds(request{Disks: map[string]string{"db": s.disks[0].Place}})
+	})
+}
+
+func TestLostRangesAreNamed(t *testing.T) {
+	known, found := api.VolumeRange{Volume: "db", Off: 4096, Len: 512}, api.VolumeRange{Volume: "log", Len: 4096}
+	expect := func(s *fakeSite, f api.Failover, want ...api.VolumeRange) {
+		s.t.Helper()
+		if !slices.Equal(f.LostRanges, want) {
+			s.t.Errorf("lost: %v, want %v", f.LostRanges, want)
+		}
+	}
+	scenario(t, "clone", func(s *fakeSite) {
+		s.lostAtPoints = api.VolumeRanges{known}
+		dry, err := s.try(request{At: "good", DryRun: true})
+		s.must(err)
+		expect(s, dry[0], known)
+		expect(s, s.succeeds(request{At: "good"}), known)
+		s.lostInFill = api.VolumeRanges{known, found}
+		expect(s, s.listed(), known, found)
+		s.finishFills()
+		s.served, s.lostInFill, s.points = nil, nil, nil
+		expect(s, s.listed(), known, found)
+	})
+	scenario(t, "standby disk", func(s *fakeSite) {
+		s.disks[0].Lost = []api.Range{{Off: known.Off, Len: known.Len}}
+		expect(s, s.succeeds(request{}), known)
 	})
 }

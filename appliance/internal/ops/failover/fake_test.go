@@ -24,6 +24,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -35,18 +36,19 @@ type fakeSite struct {
 	dir  string // of the disks
 	shop *rpc.GroupStatus
 
-	mu      sync.Mutex
-	down    error
-	leader  string
-	groups  []*rpc.GroupStatus
-	points  []*rpc.PointInfo
-	disks   []api.Disk
-	served  map[string]*api.MigrationClone
-	filling map[string]func() error
-	host    string // has attached every clone
-	noNBD   bool
-	changes []string                // the calls that have changed something, such as "fence shop"
-	before  map[string]func() error // by call; runs once, with mu held, and its error fails the call
+	mu                       sync.Mutex
+	down                     error
+	leader                   string
+	groups                   []*rpc.GroupStatus
+	points                   []*rpc.PointInfo
+	disks                    []api.Disk
+	served                   map[string]*api.MigrationClone
+	filling                  map[string]func() error
+	host                     string // has attached every clone
+	lostAtPoints, lostInFill api.VolumeRanges
+	noNBD                    bool
+	changes                  []string                // the calls that have changed something, such as "fence shop"
+	before                   map[string]func() error // by call; runs once, with mu held, and its error fails the call
 }
 
 // scenario runs a subtest with a new site and a simulated clock.
@@ -56,6 +58,7 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 			s := &fakeSite{t: t, dir: t.TempDir(), leader: "p1", served: map[string]*api.MigrationClone{}, filling: map[string]func() error{}, before: map[string]func() error{}}
 			s.Coordinator = New(&daemon.Process{Role: api.RoleProvider, CertName: "p1", Config: config.Config{Data: t.TempDir()},
 				Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, s, s)
+			s.space = func(string) reserve.Space { return reserve.Space{} }
 			s.shop = s.addGroup("shop", "db", "log")
 			test(s)
 		})
@@ -294,4 +297,15 @@ func (s *fakeSite) DeleteClone(_ context.Context, name string, _ bool) error {
 	delete(s.served, name)
 	s.changes = append(s.changes, "delete clone")
 	return nil
+}
+
+func (s *fakeSite) LostBlocks(string) api.VolumeRanges { return s.lostInFill }
+
+func (s *fakeSite) LostRanges(context.Context, *rpc.PointInfo) (api.VolumeRanges, error) {
+	return slices.Clone(s.lostAtPoints), nil
+}
+
+// DataBytes reports every volume as half full.
+func (s *fakeSite) DataBytes(context.Context, *rpc.PointInfo, string) (int64, error) {
+	return 512 << 10, nil
 }

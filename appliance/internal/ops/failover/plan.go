@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -16,29 +13,11 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
 )
-
-// released is a node's record of a failover, in DATA/failovers/GROUP/released.json. It is needed because the cluster forgets
-// detached disks.
-type released struct {
-	Term  uint64     `json:"term"` // the term of the fence; the record applies to no other failover
-	Disks []api.Disk `json:"disks"`
-	Done  bool       `json:"done"` // all disks have been released by their nodes
-}
-
-// recordedLoss is what a failover has lost, in DATA/failovers/GROUP/loss.json. It is recorded at the fence, because later reports of
-// the gateway describe a later time.
-type recordedLoss struct {
-	Term uint64   `json:"term"` // as in released
-	Loss api.Loss `json:"loss"`
-}
-
-const releasedBytesMax = 4 << 20
 
 // standbySite is a snapshot of the cluster state that a failover depends on.
 type standbySite struct {
@@ -72,7 +51,7 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 	st, err := c.Status(ctx)
 	for _, g := range st.GetGroups() {
 		g = describe.AtReadablePoint(g)
-		if clone, _ := site.storedClone(g); len(g.GetVolumes()) > 0 || clone != nil { // plan reports a damaged record
+		if clone, damage := site.storedClone(g); len(g.GetVolumes()) > 0 || clone != nil || damage != nil { // plan reports a damaged record
 			site.groups = append(site.groups, g)
 		} else if g.GetHeadTime() != 0 {
 			site.emptied = append(site.emptied, g)
@@ -105,9 +84,13 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 	}
 	out := make([]api.Failover, len(site.groups))
 	for i, g := range site.groups {
-		if out[i], err = site.plan(g, api.FailoverRequest{}); err != nil {
-			return nil, err
+		p, err := site.plan(g, api.FailoverRequest{})
+		if err != nil {
+			p.State, p.Disks, p.Lacking, p.Exempt, p.Error = api.FailoverFenced, []api.Disk{}, nil, nil, err.Error()
+		} else if p.Clone != nil || len(g.GetLost()) > 0 { // the other groups need no call
+			p.LostRanges = s.lostRanges(ctx, site, g, p)
 		}
+		out[i] = p
 	}
 	slices.SortFunc(out, func(a, b api.Failover) int { return strings.Compare(a.Name+a.ID, b.Name+b.ID) })
 	return out, nil
@@ -128,22 +111,27 @@ func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ err
 			return nil, err
 		}
 		before, known := len(out), false
+		var damage error
 		for _, g := range s.groups {
 			if g.GetGatewayName() != name {
 				continue
 			}
+			known = true
 			p, err := s.plan(g, api.FailoverRequest{})
-			if err != nil {
-				return nil, err
+			if err != nil { // it is already fenced, and must not hold up the others
+				damage = err
+				continue
 			}
 			_, here := s.recordedLoss(g)
-			if known = true; p.State != api.FailoverMoved && !p.Retired && (p.State != api.FailoverFenced || len(p.Disks) > 0 || here) {
+			if p.State != api.FailoverMoved && !p.Retired && (p.State != api.FailoverFenced || len(p.Disks) > 0 || here) {
 				out = append(out, g)
 			}
 		}
 		switch {
 		case !known:
 			return nil, err
+		case len(out) == before && damage != nil:
+			return nil, damage
 		case len(out) == before:
 			return nil, api.Advise(fmt.Errorf("%w: all groups have already left gateway %s", api.ErrConflict, name), "%s", listAdvice)
 		}
@@ -185,20 +173,6 @@ func (s standbySite) withEmptied(names []string) standbySite {
 	return s
 }
 
-func recordsDir(data string) string { return filepath.Join(data, "failovers") }
-
-func (s standbySite) recordDir(g *rpc.GroupStatus) string {
-	return filepath.Join(recordsDir(s.data), describe.UUID(g.GetGroup()))
-}
-
-func (s standbySite) releasedPath(g *rpc.GroupStatus) string {
-	return filepath.Join(s.recordDir(g), "released.json")
-}
-
-func (s standbySite) lossPath(g *rpc.GroupStatus) string {
-	return filepath.Join(s.recordDir(g), "loss.json")
-}
-
 // loss returns what a failover of the group would lose, or has lost. That is not known if another node has fenced the group.
 func (s standbySite) loss(g *rpc.GroupStatus) api.Loss {
 	if !describe.FailedOver(g) {
@@ -206,27 +180,6 @@ func (s standbySite) loss(g *rpc.GroupStatus) api.Loss {
 	}
 	loss, _ := s.recordedLoss(g)
 	return loss
-}
-
-// recordedLoss returns the loss that this node has recorded for the group's current failover, if it has fenced the group.
-func (s standbySite) recordedLoss(g *rpc.GroupStatus) (loss api.Loss, fencedHere bool) {
-	var rec recordedLoss
-	if durable.ReadJSON(s.lossPath(g), releasedBytesMax, &rec) != nil || rec.Term != g.GetTerm() {
-		return api.Loss{}, false
-	}
-	return rec.Loss, true
-}
-
-// released returns this node's record of the group's current failover.
-func (s standbySite) released(g *rpc.GroupStatus) (rec released, err error) {
-	if !describe.FailedOver(g) {
-		return rec, nil
-	}
-	err = durable.ReadJSON(s.releasedPath(g), releasedBytesMax, &rec)
-	if errors.Is(err, os.ErrNotExist) || err == nil && rec.Term != g.GetTerm() {
-		return released{}, nil
-	}
-	return rec, err
 }
 
 // givenUp reports whether an operator has removed the group from its gateway. A group that the gateway has lost with its data

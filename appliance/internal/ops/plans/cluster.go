@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -49,6 +50,8 @@ type Points interface {
 	FindPoint(ctx context.Context, group ident.GroupID, name string) (*rpc.PointInfo, error)
 	// PointAt returns the newest point that is not after t, or api.ErrNotFound.
 	PointAt(ctx context.Context, group ident.GroupID, t, now time.Time) (*rpc.PointInfo, error)
+	// LostRanges returns the ranges of p that are known to have no good copy.
+	LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error)
 	Pins(ctx context.Context) ([]*rpc.Pin, error)
 	AddPin(ctx context.Context, pin *rpc.Pin) error
 	// RemovePin removes a pin of any owner. A missing pin is not an error.
@@ -116,4 +119,8 @@ func (c clusterAdapter) RemovePin(ctx context.Context, id ident.UUID) error {
 		return nil
 	}
 	return err
+}
+
+func (c clusterAdapter) LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error) {
+	return pointdev.LostInVolumes(ctx, c.client.Calls, p)
 }

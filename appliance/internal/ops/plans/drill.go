@@ -1,9 +1,11 @@
 package plans
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 )
 
 const keepMax = 7 * 24 * time.Hour
@@ -36,6 +39,9 @@ func (s *Service) Drill(ctx context.Context, in api.DrillRequest, report func(ap
 	_, err = s.store.update(ctx, in.Plan, func(p *plan) error {
 		switch other := p.active(s.node()); {
 		case other == nil:
+			if err := s.checkDrillSpace(); err != nil {
+				return fmt.Errorf("%w: %w", api.ErrConflict, err)
+			}
 			p.start(r)
 		case other.Kind == api.RunDrill && other.State != api.RunKept && !p.stopping(other) && other.At == r.At && other.KeepSeconds == r.KeepSeconds:
 			id = other.ID
@@ -110,7 +116,7 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 			return nil // the real machines run here now, and the readiness check reports that
 		}
 		r.Scheduled = true
-		if err := s.choosePoints(ctx, p, r, groups, api.PlanPoints{}); err != nil {
+		if err := cmp.Or(s.choosePoints(ctx, p, r, groups, api.PlanPoints{}), s.checkDrillSpace()); err != nil {
 			r.end(stop{api.ResultFailed, clip(err.Error())}, time.Now())
 		}
 		p.start(r)
@@ -123,7 +129,16 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 // clonePrefix begins the names of a drill's clones.
 func clonePrefix(runID string) string { return "drill-" + runID + "-" }
 
-// limitSpace ends a drill whose machines have written more than the plan allows.
+// drillHeadroom is the space above the reserve that a drill needs at any moment, because its writes are checked only once per tick.
+const drillHeadroom = 16 << 20
+
+func (s *Service) cloneSpace() reserve.Space {
+	return s.space(filepath.Join(s.proc.Config.Data, "clones"))
+}
+
+func (s *Service) checkDrillSpace() error { return s.cloneSpace().Check("a drill", drillHeadroom) }
+
+// limitSpace ends a drill whose machines have written more than the plan allows, or whose file system has reached its reserve.
 func (s *Service) limitSpace(ctx context.Context, r *runRecord) error {
 	clones, err := s.clones.Clones(ctx)
 	if err != nil {
@@ -135,10 +150,12 @@ func (s *Service) limitSpace(ctx context.Context, r *runRecord) error {
 			written += c.OwnBytes
 		}
 	}
-	if written <= r.DrillSpace {
+	reason := fmt.Sprintf("The machines wrote more than %s. If they need more, raise drill_space in the plan.", humanize.IBytes(uint64(r.DrillSpace)))
+	if err := s.checkDrillSpace(); err != nil {
+		reason = clip(fmt.Sprintf("The node is short of space: %v.", err))
+	} else if written <= r.DrillSpace {
 		return nil
 	}
-	reason := fmt.Sprintf("The machines wrote more than %s. If they need more, raise drill_space in the plan.", humanize.IBytes(uint64(r.DrillSpace)))
 	s.proc.Event("warning", "drill.full", fmt.Sprintf("drill %s of plan %s is ended. %s", r.ID, r.Plan, reason))
 	return s.stopRun(ctx, r, stop{api.ResultFailed, reason})
 }

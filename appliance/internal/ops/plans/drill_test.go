@@ -2,11 +2,14 @@ package plans
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -85,6 +88,44 @@ func TestSchedule(t *testing.T) {
 			s.service.runSchedules(s.t.Context())
 			if started := s.plan().newest(func(r *runRecord) bool { return r.Scheduled }) != nil; started != (name == "due") {
 				s.t.Errorf("started: %t", started)
+			}
+		})
+	}
+}
+
+func TestDrillStopsAtTheReserve(t *testing.T) {
+	full := reserve.Space{Size: 300 << 20, Free: 100 << 20}
+	scenario(t, "before", func(s *fakeSite) {
+		s.space = full
+		s.refuses("must stay free", s.drill)
+		time.Sleep(25 * time.Hour)
+		s.service.runSchedules(s.t.Context())
+		if r := s.plan().runs[0]; r.Result != api.ResultFailed {
+			s.t.Error(r)
+		}
+	})
+	scenario(t, "during", func(s *fakeSite) {
+		s.must(s.drill())
+		s.space = full
+		r := s.plan().runs[0]
+		s.must(s.service.limitSpace(s.t.Context(), r))
+		if why := s.plan().Stops[r.ID]; !strings.Contains(why.Reason, "must stay free") {
+			s.t.Error(why)
+		}
+	})
+}
+
+func TestReportNamesLostRanges(t *testing.T) {
+	for kind, start := range map[string]func(*fakeSite) error{"drill": (*fakeSite).drill, "failover": (*fakeSite).failover} {
+		scenario(t, kind, func(s *fakeSite) {
+			s.lost = api.VolumeRanges{{Volume: "db", Off: 8192, Len: 4096}}
+			s.must(start(s))
+			s.begin()
+			for i := range s.failedOver {
+				s.failedOver[i].LostRanges = s.lost
+			}
+			if p, err := s.prepare(); err != nil || !strings.Contains(fmt.Sprint(p.Warnings), "4096 bytes at 8192 of volume db") {
+				s.t.Error(p.Warnings, err)
 			}
 		})
 	}

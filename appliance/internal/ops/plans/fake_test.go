@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -44,6 +45,9 @@ type fakeSite struct {
 	clones       []api.Clone
 	failedOver   []api.Failover
 	failoverErr  error
+	chosenErr    error // of a failover to chosen points
+	space        reserve.Space
+	lost         api.VolumeRanges
 	hostProblems []string
 
 	mu   sync.Mutex
@@ -62,7 +66,7 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 			proc.SetPhase(api.HealthOK)
 			proc.SetAddresses(func(a *api.Addresses) { a.NBDListeners = "listening" })
 			s.service = New(proc, s, s, s, s)
-			s.service.hypervisors = s
+			s.service.hypervisors, s.service.space = s, func(string) reserve.Space { return s.space }
 			s.db, s.web = s.addGroup("db"), s.addGroup("web")
 			s.must(s.set("shop", shopFile))
 			test(s)
@@ -277,6 +281,9 @@ func (s *fakeSite) DeleteClone(_ context.Context, name string, _ bool) error {
 func (s *fakeSite) Failovers(context.Context) ([]api.Failover, error) { return s.failedOver, nil }
 
 func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, _ func(api.Progress)) (list []api.Failover, _ error) {
+	if len(in.Points) > 0 && s.chosenErr != nil {
+		return nil, s.chosenErr
+	}
 	for _, g := range s.groups {
 		f := api.Failover{ID: describe.UUID(g.Group), Contact: g.Contact.State}
 		if s.failoverErr != nil || !slices.Contains(in.Groups, f.ID) || describe.FailedOver(g) {
@@ -302,4 +309,8 @@ func (s *fakeSite) At(context.Context, *rpc.PointInfo) (api.Machine, error) {
 
 func (s *fakeSite) Check(context.Context, api.RecoveryPlan, map[string]api.MachineDefinition) api.Readiness {
 	return api.Readiness{Problems: s.hostProblems}
+}
+
+func (s *fakeSite) LostRanges(context.Context, *rpc.PointInfo) (api.VolumeRanges, error) {
+	return s.lost, nil
 }

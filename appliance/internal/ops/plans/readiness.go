@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -19,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -123,13 +123,29 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	}
 	s.checkNode(&f, p.Plan)
 	if len(f.Problems) == 0 {
-		in := api.FailoverGroupsRequest{Groups: slices.Collect(maps.Values(p.GroupIDs)), Instant: true, DryRun: true}
-		if _, err := s.failovers.FailoverGroups(limited, in, func(api.Progress) {}); err != nil {
-			f.warn("A failover without further options would be refused: %s.", firstCause(err))
-		}
+		s.tryFailovers(limited, &f, p, groups)
 	}
 	hosts := s.hypervisors.Check(limited, p.Plan, definitions)
 	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
+}
+
+// tryFailovers makes dry runs of a plain failover, and of one to a chosen point, which needs a new disk for every volume.
+func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, groups groupSet) {
+	in := api.FailoverGroupsRequest{Groups: slices.Collect(maps.Values(p.GroupIDs)), Instant: true, DryRun: true, Points: map[string]string{}}
+	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); err != nil {
+		report := f.warn
+		if errors.Is(err, target.ErrNoSpace) {
+			report = f.problem
+		}
+		report("A failover without further options would be refused: %s.", firstCause(err))
+		return
+	}
+	for _, id := range in.Groups {
+		in.Points[id] = cluster.NewestAt(fmt.Sprint(groups[id].GetHead().GetEnd()))
+	}
+	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); errors.Is(err, target.ErrNoSpace) {
+		f.warn("A failover to an earlier point would be refused: %s.", firstCause(err))
+	}
 }
 
 // firstCause returns one line for the refusal of a failover, which lists its causes below a heading if there are several.
@@ -214,12 +230,8 @@ func (s *Service) checkNode(f *findings, p api.RecoveryPlan) {
 	if s.proc.Config.DiskPlaces == nil {
 		f.warn("Node %s has no setting disk_places, so a gateway can choose any file or device there as a standby disk. Limit them, as in disk_places: [/srv/standby].", s.node())
 	}
-	var st unix.Statfs_t
-	if unix.Statfs(s.proc.Config.Data, &st) != nil {
-		return
-	}
-	if free := st.Bavail * uint64(st.Bsize); free < uint64(p.DrillSpace) {
-		f.warn("A drill may write %s, and the node's data directory has %s free. Set a smaller drill_space.", humanize.IBytes(uint64(p.DrillSpace)), humanize.IBytes(free))
+	if available := s.cloneSpace().Available(); available < p.DrillSpace {
+		f.warn("A drill may write %s, and the node's data directory has %s free above its reserve. Set a smaller drill_space.", humanize.IBytes(uint64(p.DrillSpace)), humanize.IBytes(uint64(available)))
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
+	"github.com/weirstor/weir/target"
 )
 
 func TestFirstCause(t *testing.T) {
@@ -27,6 +29,7 @@ func TestReadinessProblems(t *testing.T) {
 		"no longer has the group": func(s *fakeSite) { s.groups = s.groups[1:] },
 		"cut over or failed over": func(s *fakeSite) { s.fence(s.db, s.db.Head) },
 		"cannot be read":          func(s *fakeSite) { s.points = s.points[2:] },
+		"would be refused":        func(s *fakeSite) { s.failoverErr = target.ErrNoSpace },
 		"first sync":              func(s *fakeSite) { s.db.Volumes[0].Partial = true },
 		"is on node p2":           func(s *fakeSite) { s.disks[0].Node = "p2" },
 		"serves no clones":        func(s *fakeSite) { s.service.proc.SetAddresses(func(a *api.Addresses) { a.NBDListeners = "" }) },
@@ -43,9 +46,16 @@ func TestReadinessProblems(t *testing.T) {
 			}
 		})
 	}
+	scenario(t, "space for drills and earlier points", func(s *fakeSite) {
+		s.chosenErr, s.space = target.ErrNoSpace, reserve.Space{Size: 20 << 30, Free: 10 << 30}
+		got, err := s.service.CheckPlan(s.t.Context(), "shop")
+		if text := fmt.Sprint(got.Readiness.Warnings); err != nil || !got.Readiness.Ready() || !strings.Contains(text, "earlier point") || !strings.Contains(text, "9.0 GiB free") {
+			s.t.Error(got.Readiness, err)
+		}
+	})
 	scenario(t, "only another node has checked", func(s *fakeSite) {
 		time.Sleep(checkStale + time.Second)
-		s.service.proc.CertName = "p2"
+		s.service.proc.CertName, s.disks = "p2", nil
 		if _, err := s.service.CheckPlan(s.t.Context(), "shop"); err != nil || s.service.Summaries()[0].Readiness.Ready() {
 			s.t.Error("the plan is still ready", err)
 		}

@@ -1,10 +1,12 @@
 package plans
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"image/png"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -26,11 +28,11 @@ func (s *Service) screenshotPath(runID, group string) string {
 }
 
 // SaveScreenshot implements planrun.Store.
-func (w *worker) SaveScreenshot(_ context.Context, runID, group string, png []byte) error {
+func (w *worker) SaveScreenshot(_ context.Context, runID, group string, image []byte) error {
 	if err := os.MkdirAll(w.screenshotDir(runID), 0o700); err != nil {
 		return err
 	}
-	return durable.Replace(w.screenshotPath(runID, group), png)
+	return durable.Replace(w.screenshotPath(runID, group), image)
 }
 
 // Screenshot implements admin.Runs.
@@ -43,9 +45,15 @@ func (s *Service) Screenshot(ctx context.Context, name, id, groupID string) ([]b
 	if i < 0 {
 		return nil, fmt.Errorf("%w: run %s has no screenshot of group %q", api.ErrNotFound, r.ID, groupID)
 	}
-	png, err := os.ReadFile(s.screenshotPath(r.ID, r.Machines[i].Group))
+	image, err := os.ReadFile(s.screenshotPath(r.ID, r.Machines[i].Group))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: the screenshots of run %s were stored on node %s", api.ErrNotFound, r.ID, r.Node)
 	}
-	return png, err
+	if err != nil {
+		return nil, err
+	}
+	if _, err := png.Decode(bytes.NewReader(image)); err != nil { // this verifies its checksums
+		return nil, fmt.Errorf("%w: the screenshot of %s in run %s is damaged: %v", api.ErrNotFound, r.Machines[i].Group, r.ID, err)
+	}
+	return image, nil
 }

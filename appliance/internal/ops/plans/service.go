@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -43,6 +44,7 @@ type Service struct {
 	machines    Machines
 	store       store
 	hypervisors hypervisorChecker
+	space       func(path string) reserve.Space
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
 	workers workerSet
@@ -52,7 +54,7 @@ type Service struct {
 // New returns a Service that executes no run until Start.
 func New(p *daemon.Process, c Cluster, clones Clones, failovers Failovers, machines Machines) *Service {
 	s := &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, store: store{cluster: c}, wake: make(chan struct{}, 1)}
-	s.hypervisors = s.engine(nil)
+	s.hypervisors, s.space = s.engine(nil), reserve.Measure
 	return s
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -40,6 +41,9 @@ func (w *worker) prepare(ctx context.Context, run api.Run, m api.RunMachine) (p 
 	for _, note := range machine.Notes[:min(len(machine.Notes), notesMax)] {
 		p.Warnings = append(p.Warnings, clip(note))
 	}
+	if run.Kind != api.RunFailover { // a failover reports the ranges of its own disks
+		p.Warnings = append(p.Warnings, w.checkLost(ctx, info)...)
+	}
 	switch run.Kind {
 	case api.RunDrill:
 		err = w.cloneDisks(ctx, cloneName(run, m), m.GroupID, selector, p.Disks)
@@ -51,6 +55,24 @@ func (w *worker) prepare(ctx context.Context, run api.Run, m api.RunMachine) (p 
 		}
 	}
 	return p, err
+}
+
+// checkLost returns a warning if a point has lost ranges, or if that is not known.
+func (w *worker) checkLost(ctx context.Context, point *rpc.PointInfo) []string {
+	ctx, cancel := context.WithTimeout(ctx, cluster.ElectionGrace)
+	defer cancel()
+	lost, err := w.cluster.LostRanges(ctx, point)
+	if err != nil {
+		return []string{clip(fmt.Sprintf("It is not known whether its recovery point has lost blocks: %v.", err))}
+	}
+	return lostWarning(lost)
+}
+
+func lostWarning(lost api.VolumeRanges) []string {
+	if len(lost) == 0 {
+		return nil
+	}
+	return []string{clip("These ranges of its recovery point are lost: " + lost.Text() + ".")}
 }
 
 // notesMax limits the notes about a definition that a report repeats.
@@ -90,8 +112,11 @@ func (w *worker) failoverDisks(ctx context.Context, m api.RunMachine, p *planrun
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(list, func(f api.Failover) bool { return f.ID == m.GroupID && f.State == api.FailoverDone })
-	if i < 0 {
+	i := slices.IndexFunc(list, func(f api.Failover) bool { return f.ID == m.GroupID })
+	if i >= 0 && list[i].Error != "" {
+		return errors.New(list[i].Error)
+	}
+	if i < 0 || list[i].State != api.FailoverDone {
 		return fmt.Errorf("group %s is no longer failed over; a gateway may have taken it", m.Group)
 	}
 	f := list[i]
@@ -108,6 +133,7 @@ func (w *worker) failoverDisks(ctx context.Context, m api.RunMachine, p *planrun
 	if len(f.Lacking) > 0 {
 		p.Warnings = append(p.Warnings, clip("It has no disk for "+strings.Join(f.Lacking, ", ")+"."))
 	}
+	p.Warnings = append(p.Warnings, lostWarning(f.LostRanges)...)
 	if f.Clone != nil {
 		p.Warnings = append(p.Warnings, "It runs on clone "+f.Clone.Name+", and needs node "+w.node()+" until it is restarted on the filled disks.")
 	}

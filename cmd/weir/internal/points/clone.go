@@ -65,7 +65,7 @@ func CloneCommand() *cobra.Command {
 	r.AddFlags(c)
 	var in calls.DeleteCloneIn
 	del := cli.FromCall(r, calls.DeleteClone, &in, nil, &cobra.Command{Use: "delete", Short: "Stop serving a clone, and discard what was written to it"})
-	del.Flags().BoolVar(&in.Force, "force", false, "delete the clone even if a host is attached")
+	del.Flags().BoolVar(&in.Force, "force", false, "delete the clone even if a host is attached, or if it is incomplete or damaged")
 	c.AddCommand(
 		&cobra.Command{Use: "list", Short: "List the clones, with the amount of data that each stores", Args: cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Clone, error) {
@@ -100,6 +100,9 @@ func showClones(p *output.Printer, list []api.Clone) {
 			exports = append(exports, v.Export)
 		}
 		p.Row(c.Name, c.Group+"@"+of, mode, output.Size(c.OwnBytes), output.Time(c.Created), strings.Join(exports, ", "))
+		if len(c.LostRanges) > 0 {
+			p.Line("  lost: %s", c.LostRanges.Text())
+		}
 		if c.Error != "" {
 			p.Line("  not served: %s", c.Error)
 		} else if !c.Filled && !slices.ContainsFunc(c.Volumes, func(v api.CloneVolume) bool { return v.Attach.NBD+v.Attach.ISCSI != "" }) {

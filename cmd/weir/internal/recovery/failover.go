@@ -120,7 +120,7 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 	}
 	p.Row("GROUP", "GATEWAY", "FAILOVER", "NEWEST POINT", "WITHOUT DISK", "LOST")
 	for _, f := range list {
-		lost := f.Loss.Text()
+		lost := lossText(f)
 		if f.State == api.FailoverMoved {
 			lost = "-"
 		}
@@ -147,7 +147,18 @@ func cloneText(c *api.MigrationClone) string {
 	return fmt.Sprintf("clone %s has filled %d%% of its disks", c.Name, int(100*float64(c.Done)/float64(c.Total)))
 }
 
+// lossText describes the lost writes, and never says only "nothing" for a point with lost ranges.
+func lossText(f api.Failover) string {
+	if len(f.LostRanges) == 0 {
+		return f.Loss.Text()
+	}
+	return english.Plural(len(f.LostRanges), "damaged range", "") + "; of the later writes: " + f.Loss.Text()
+}
+
 func showUnreadable(p *output.Printer, f api.Failover) {
+	if f.Error != "" {
+		p.Line("  WARNING: %s: %s", f.Name, f.Error)
+	}
 	if f.Unreadable > 0 {
 		p.Line("  %s has %s, which damage at the provider has made unreadable", f.Name, english.Plural(int(f.Unreadable), "later point", ""))
 	}
@@ -158,6 +169,17 @@ func showUnreadable(p *output.Printer, f api.Failover) {
 		for _, r := range d.Lost {
 			p.Line("    lost: %d bytes at %d", r.Len, r.Off)
 		}
+	}
+	volume := ""
+	for _, r := range f.LostRanges {
+		if slices.ContainsFunc(f.Disks, func(d api.Disk) bool { return d.Volume == r.Volume }) {
+			continue
+		}
+		if r.Volume != volume {
+			volume = r.Volume
+			p.Line("  WARNING: volume %s of %s has ranges without a good copy; a clone fails their reads, and a new disk gets a marker text there:", volume, f.Name)
+		}
+		p.Line("    lost: %d bytes at %d", r.Len, r.Off)
 	}
 }
 
@@ -199,7 +221,7 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 		if f.Newest.Digest != "" {
 			p.Line("  left out: the points up to %s, which stay at the provider", pointText(f.Newest))
 		}
-		p.Line("  lost: %s", f.Loss.Text())
+		p.Line("  lost: %s", lossText(f))
 		showUnreadable(p, f)
 		for _, d := range f.Disks {
 			p.Row("  "+d.Volume, d.Node, d.Place)
