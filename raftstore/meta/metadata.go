@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -30,13 +31,13 @@ func (s *State) GroupMetadata() *State {
 // persisted: it restarts with each State.
 func (s *State) MetadataVersion() uint64 { return s.metadataVersion }
 
-// describe chooses, for each group, the State that has seen the highest point number. In a tie, the later entry of
+// describe chooses, for each group, the State that has seen the highest point number, and then the highest term. In a tie, the later entry of
 // noted wins.
 func describe(told map[ident.GroupID]*State, noted []*State) map[ident.GroupID]*State {
 	best := cloneMap(told)
 	for _, n := range noted {
 		for id, g := range n.groups {
-			if have := best[id]; have == nil || have.groups[id].numbers <= g.numbers {
+			if have := best[id]; have == nil || cmp.Or(cmp.Compare(have.groups[id].numbers, g.numbers), cmp.Compare(have.groups[id].term, g.term)) <= 0 {
 				best[id] = n
 			}
 		}
