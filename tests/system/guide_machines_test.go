@@ -181,7 +181,10 @@ func TestGuideFailoverEarlier(t *testing.T) {
 func (s moveSites) fillsAfterRestart(t *testing.T, ctx context.Context, group, clone string) {
 	t.Helper()
 	marker, place := filepath.Join(s.provider.Data, "failovers", group, clone+".filled"), filepath.Join(s.page.Dir, "unfilled.img")
-	testenv.Eventually(t, "the first fill", func() error { return os.Remove(marker) })
+	testenv.Eventually(t, "the first fill", func() error { return os.Remove(marker + ".backup") }) // it is written last
+	if err := os.Remove(marker); err != nil {
+		t.Fatal(err)
+	}
 	weir(t, ctx, s.provider, "clone", "delete", clone, "--force")
 	weir(t, ctx, s.provider, "snapshot", "serve", "web@good", "--writable", "--name", clone, "--place", "web="+place)
 	if domain := weir(t, ctx, s.provider, "migrate", "domain", "--failover", "gw1/main"); !strings.Contains(domain, `protocol="nbd" name="web@`+clone) {
