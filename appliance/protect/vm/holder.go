@@ -285,7 +285,7 @@ func (h *holder) cleanUp() (clean bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), cleanUpPatience)
 	defer cancel()
 	for delay := time.Duration(0); backoff.Sleep(ctx, delay) == nil; delay = cleanUpDelays.Next(delay) {
-		if err := cleanUp(ctx, h.Config, h.Dir); err == nil || errors.Is(err, errFrozen) && h.thawWasDue {
+		if err := cleanUp(ctx, h.Config, h.Dir); err == nil || errors.Is(err, errFrozen) && h.thawWasDue || errors.Is(err, errBusy) && h.scratch == nil {
 			return true
 		}
 	}

@@ -29,7 +29,7 @@ func removeLegacyBitmaps(ctx context.Context, path string, stored []storedBitmap
 		}
 		if err != nil {
 			return changed, fmt.Errorf("a bitmap of Weir 0.3.0 makes reverts to snapshots fail, and cannot be removed: %w; start the VM on this host, "+
-				"or run while it is shut off everywhere: qemu-img bitmap --remove %s %s", err, shell.Word(path), b.Name)
+				"or run while it is shut off everywhere: qemu-img bitmap --remove %s %s", err, shell.Word(path), shell.Word(b.Name))
 		}
 	}
 	return changed, nil

@@ -2,6 +2,7 @@ package vm
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -129,7 +130,15 @@ func nvramOf(devices []blockDevice) *disk {
 	return nil
 }
 
+// blockNodes returns errBusy during a blockpull, because QEMU 7.2 can crash if its nodes are listed then.
 func blockNodes(ctx context.Context, h hypervisor) (nodes []blockNode, err error) {
+	jobs, err := blockJobs(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(jobs, func(j blockJob) bool { return j.Type == "stream" && j.Status != "concluded" }) {
+		return nil, fmt.Errorf("another program's stream job is using the VM's disks; %w", errBusy)
+	}
 	err = h.monitor(ctx, "query-named-block-nodes", qmp.Args{"flat": true}, &nodes)
 	return nodes, err
 }

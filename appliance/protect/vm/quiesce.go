@@ -42,7 +42,7 @@ func (s *Source) Resume(ctx context.Context) error {
 		}
 		nodes, err := blockNodes(ctx, h)
 		paused = paused || slices.ContainsFunc(nodes, func(n blockNode) bool { return n.hasBitmap(s.config.pausedBitmap()) })
-		if err != nil || !paused {
+		if !paused {
 			return err
 		}
 		inv, err := h.inspect(ctx)
