@@ -15,8 +15,8 @@ import (
 type Use uint32
 
 const (
-	Unused   Use = 0 // a missing or empty file, or a standby disk of the same volume that nobody has detached or changed
-	Occupied Use = 1 // it may have other content, or it was detached
+	Unused   Use = 0 // a missing or empty file
+	Occupied Use = 1 // it may have content
 	Written  Use = 2 // it was detached, and has been written to since; for a device or an export, that cannot be ruled out
 )
 
@@ -34,22 +34,15 @@ func Inspect(s Spec, left Left) (use Use, allocated int64) {
 	if unix.Stat(s.Place, &st) != nil || st.Size == 0 { // opening the disk reports a path that cannot be used
 		return Unused, 0
 	}
-	allocated = st.Blocks * 512
-	side, err := loadSidecar(vfs.Default, (&records{spec: s}).sidecarPath())
-	if err != nil || side == nil {
-		if wasLeft {
-			return Written, allocated
-		}
-		return Occupied, allocated
+	written := wasLeft
+	if side, err := loadSidecar(vfs.Default, (&records{spec: s}).sidecarPath()); err == nil && side != nil {
+		seen, _ := side.seen()
+		written = side.LetGo && seen != stampOf(&st)
 	}
-	seen, _ := side.seen()
-	switch unchanged := seen == stampOf(&st); {
-	case side.LetGo && !unchanged:
-		return Written, allocated
-	case side.LetGo || !unchanged || side.Volume != s.Volume:
-		return Occupied, allocated
+	if written {
+		return Written, st.Blocks * 512
 	}
-	return Unused, allocated
+	return Occupied, st.Blocks * 512
 }
 
 // busyPath returns the path of a marker which records that a disk was in use when it was added. The marker holds the reason.

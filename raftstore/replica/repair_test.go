@@ -39,7 +39,7 @@ func TestMend(t *testing.T) {
 	}
 	n.open()
 	before := mustScrub(t, n)
-	if len(before.Damages) == 0 || before.Repaired != 0 {
+	if len(before.Damages) == 0 {
 		t.Fatalf("%d bytes are repaired, damages: %+v", before.Repaired, before.Damages)
 	}
 	head := points[len(points)-1].content[v.id]

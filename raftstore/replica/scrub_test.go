@@ -69,8 +69,8 @@ func TestScrubNamesPointsAndRanges(t *testing.T) {
 		t.Fatalf("damages %+v, want one", r.Damages)
 	}
 	d := r.Damages[0]
-	if d.Volume != v.id || d.Group != src.group || d.Off != 0 || d.Len != 64<<10 || !slices.Equal(d.Points, []ident.Point{first.point, second.point}) || !errors.Is(d.Err, storepack.ErrDamaged) {
-		t.Errorf("damage %+v, want the first 64 KiB at %v and %v", d, first.point, second.point)
+	if d.Volume != v.id || d.Group != src.group || d.Off != 4096 || d.Len != 4096 || !slices.Equal(d.Points, []ident.Point{first.point, second.point}) || !errors.Is(d.Err, storepack.ErrDamaged) {
+		t.Errorf("damage %+v, want the second block at %v and %v", d, first.point, second.point)
 	}
 	n.check(third)
 	n.Reconcile(src.group, []Entry{third.entry})

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -95,6 +96,9 @@ func (s *Scrubber) scrubNodes(ctx context.Context, bytesPerSecond int64, report 
 	if _, err := s.cluster.Up(); err != nil {
 		return api.ScrubResult{}, err
 	}
+	if err := s.cluster.CheckReachable(ctx); err != nil {
+		return api.ScrubResult{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, scrubTimeout)
 	defer cancel()
 	report(api.Progress{What: "reading what the providers store", Unit: "bytes"})
@@ -138,7 +142,7 @@ func (s *Scrubber) scrubEvents(n api.ScrubNode) {
 		s.proc.Event("error", "scrub.failed", fmt.Sprintf("node %s was not scrubbed: %s", n.Node, n.Error))
 	}
 	if n.Repaired > 0 {
-		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes were damaged and are repaired from another replica", n.Node, n.Repaired))
+		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes were damaged and are repaired from another copy at the provider", n.Node, n.Repaired))
 	}
 	if n.DisksRepaired > 0 {
 		s.proc.Event("warning", "scrub.repaired", fmt.Sprintf("node %s: %d bytes of standby disks were damaged, and were written again", n.Node, n.DisksRepaired))
@@ -251,11 +255,29 @@ func (s *Scrubber) repairVolume(ctx context.Context, g *group.Group, v *intercep
 
 func (s *Scrubber) repairRange(ctx context.Context, g *group.Group, v *intercept.Volume, node string, r api.Range) (*rpc.MendReply, error) {
 	b := make([]byte, r.Len)
-	if err := v.Inspect(b, r.Off); err != nil {
+	if err := readIntact(v, b, r.Off); err != nil {
 		return nil, fmt.Errorf("it cannot be read there: %w", err)
 	}
 	group, volume := g.Path.ID(), v.ID()
 	reply, err := rpc.NewPointsClient(s.cluster.Conn).Mend(ctx, &rpc.MendRequest{Node: node, Group: group.UUID[:], Volume: volume.UUID[:],
 		Offset: r.Off, Data: b})
 	return reply, apierr.FromCluster(err)
+}
+
+// readIntact fills b with the blocks of v that can be read, and with zeroes for the others, which a node does not accept. It fails
+// only if no block can be read.
+func readIntact(v *intercept.Volume, b []byte, off int64) error {
+	err := v.Inspect(b, off)
+	if err == nil {
+		return nil
+	}
+	for block := range slices.Chunk(b, leaf.BlockSize) {
+		if v.Inspect(block, off) == nil {
+			err = nil
+		} else {
+			clear(block)
+		}
+		off += leaf.BlockSize
+	}
+	return err
 }

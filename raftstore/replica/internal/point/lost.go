@@ -4,7 +4,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/ranges"
@@ -36,15 +35,9 @@ func (p *Reader) Lost(v ident.VolumeID, suspects []target.Range, limit int) ([]t
 
 // unreadable returns the damaged ones of the blocks, which begin at off.
 func (p *Reader) unreadable(blocks []index.Block, off int64) (list []target.Range) {
-	frames := map[storepack.Ref]error{} // each is read once
+	buf := make([]byte, leaf.BlockSize)
 	for i, b := range blocks {
-		if b.IsZero() {
-			continue
-		}
-		if _, read := frames[b.Loc.Ref]; !read {
-			_, frames[b.Loc.Ref] = p.s.BlockData(&b)
-		}
-		if store.IsDamage(frames[b.Loc.Ref]) {
+		if store.IsDamage(p.s.ReadBlock(b, buf)) {
 			list = append(list, target.Range{Off: off + int64(i)*leaf.BlockSize, Len: leaf.BlockSize})
 		}
 	}

@@ -26,6 +26,10 @@ func (s *Store) repairSources(key volumeOf) (sources []RepairSource) {
 	})
 }
 
+// ReadBlock fills p, which has leaf.BlockSize bytes, with a block. Unlike BlockData, it also reads an intact block of a damaged frame
+// that is neither compressed nor encrypted.
+func (s *Store) ReadBlock(k index.Block, p []byte) error { return s.ReadSlot(&index.Slot{k}, p, 0, 0) }
+
 // Salvage returns the content of consecutive blocks of one slot, which begin at off in a volume of size bytes. It takes each block
 // from the first source whose bytes match the block's leaf: the store with its caches and the bucket, the node's standby disks, and
 // then the sources in remote. If no source has a block, it is zero, and complete is false.
@@ -33,11 +37,8 @@ func (s *Store) Salvage(g ident.GroupID, v ident.VolumeID, size, off int64, bloc
 	content = make([]byte, len(blocks)*leaf.BlockSize)
 	var missing []int
 	for i := range blocks {
-		if blocks[i].IsZero() {
-			continue
-		}
-		data, err := s.BlockData(&blocks[i])
-		if copy(content[i*leaf.BlockSize:], data); err != nil {
+		if block := content[i*leaf.BlockSize:][:leaf.BlockSize]; s.ReadBlock(blocks[i], block) != nil {
+			clear(block)
 			missing = append(missing, i)
 		}
 	}
