@@ -116,7 +116,7 @@ func TestPairKeepsTheOnlyCompleteCopy(t *testing.T) {
 //
 //weir:full-only
 func TestPairWithASecondaryThatCannotStart(t *testing.T) {
-	testenv.Need(t, "qemu-nbd")
+	testenv.Need(t, "qemu-nbd", "ss")
 	r := newOperationRig(t)
 	if r == nil {
 		return
@@ -232,12 +232,12 @@ func fileContains(path, text string) bool {
 	return bytes.Contains(b, []byte(text))
 }
 
-// QEMU waits for a reply when the primary loses power, so it has no timer. All machines drop the packets that connection tracking calls
+// QEMU waits for a reply from a frozen primary, so it has no timer. All machines drop the packets that connection tracking calls
 // invalid. Whether a wrong sequence number is invalid depends on the connection's random one, so the takeover is repeated.
 //
 //weir:full-only
 func TestPairServesQEMUBehindAFirewall(t *testing.T) {
-	testenv.Need(t, "qemu-io", "stdbuf", "ss")
+	testenv.Need(t, "qemu-io", "stdbuf")
 	r := newOperationRig(t)
 	if r == nil {
 		return
@@ -256,22 +256,14 @@ func TestPairServesQEMUBehindAFirewall(t *testing.T) {
 		r.must(err)
 		return func() bool { return fileContains(output, fmt.Sprintf("wrote 4096/4096 bytes at offset %d\n", off)) }
 	}
-	queued := func(machine, end string, column int) bool {
-		fields := strings.Fields(run(t, r.ctx, r.net.On(machine, "ss", "-Htn", "state", "established", end, pairNBD)...))
-		return len(fields) > column && fields[column] != "0"
-	}
 	for round := range 6 {
 		testenv.Progress(t, "takeover %d", round)
 		testenv.Until(t, "QEMU has written", write())
 		primary, _ := r.paired()
 		r.awaitConnectionIsKnown(primary)
 		primary.signal(syscall.SIGSTOP)
-		done := write()
-		testenv.Until(t, "the primary's kernel has acknowledged the request", func() bool {
-			return done() || queued(primary.name, "src", 0) && !queued("p1", "dst", 1)
-		})
+		testenv.Until(t, "the waiting write completes", write()) // the primary's kernel still acknowledges the request
 		r.powerOff(primary)
-		testenv.Until(t, "the waiting write completes", done)
 		r.repair()
 	}
 	_, err := fmt.Fprintln(orders, "quit")

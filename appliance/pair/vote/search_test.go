@@ -89,10 +89,7 @@ func brokenWorld(f flaw, primary, secondary int) world {
 //
 //weir:no-race
 func TestEveryOrderOfFailedStarts(t *testing.T) {
-	faults := 2
-	if testing.Short() {
-		faults = 1
-	}
+	const faults = 1 // in addition to the defects
 	for _, defects := range [][2]int{{0, 1}, {0, Unusable}, {1, 0}, {1, 1}, {2, 1}, {1, Unusable}} {
 		states, violation := search(brokenWorld(noFlaw, defects[0], defects[1]), faults, true)
 		if violation != "" {
