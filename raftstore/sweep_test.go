@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -34,6 +35,8 @@ type sweepCase struct {
 	points map[ident.Point][]byte
 	older  damagetest.Files // of n1 at the first snapshot
 	rng    *rand.Rand
+
+	holding []byte // only files with these bytes are damaged
 
 	outcome damagetest.Outcome
 }
@@ -92,7 +95,11 @@ func (s *sweepCase) snapshot(name string) ident.Point {
 	return p
 }
 
-func (s *sweepCase) files() damagetest.Files { return damagetest.Read(s.t, s.dir, 2*sweepVolumeBytes) }
+func (s *sweepCase) files() damagetest.Files {
+	files := damagetest.Read(s.t, s.dir, 2*sweepVolumeBytes)
+	maps.DeleteFunc(files, func(_ string, b []byte) bool { return !bytes.Contains(b, s.holding) })
+	return files
+}
 
 // damage damages a random file of the kind. It returns the file's path, or "" if there is no such file.
 func (s *sweepCase) damage(kind string, how damagetest.Damage, sectors *badSectors) string {
