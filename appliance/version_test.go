@@ -12,19 +12,19 @@ func TestVersionNamesTheCommit(t *testing.T) {
 	const checkout = "$Format" // not an archive
 	git := func(modified string) debug.BuildInfo {
 		return debug.BuildInfo{Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: modified}}}
-}
-module := func(version string) debug.BuildInfo { return debug.BuildInfo{Main: debug.Module{Version: version}} }
+	}
+	module := func(version string) debug.BuildInfo { return debug.BuildInfo{Main: debug.Module{Version: version}} }
 	for name, c := range map[string]struct {
 		archived string
-		info debug.BuildInfo
+		info     debug.BuildInfo
 		want     string
 	}{
 		"a checkout":                       {checkout, git("false"), "-01234567"},
 		"a checkout with changes":          {checkout, git("true"), "-01234567+"},
 		"a copy without git":               {checkout, module("(devel)"), ""},
-"go install": {checkout, module("v0.0.0-20261230010203-abcdef012345"), "-abcdef01"},
-"go install after a tag": {checkout, module("v0.3.1-0.20261230010203-abcdef012345"), "-abcdef01"},
-"an archive":                       {"fedcba9876543210", module("(devel)"), "-fedcba98"},
+		"go install":                       {checkout, module("v0.0.0-20261230010203-abcdef012345"), "-abcdef01"},
+		"go install after a tag":           {checkout, module("v0.3.1-0.20261230010203-abcdef012345"), "-abcdef01"},
+		"an archive":                       {"fedcba9876543210", module("(devel)"), "-fedcba98"},
 		"an archive in another repository": {"fedcba9876543210", git("true"), "-fedcba98"},
 	} {
 		if got := buildSourceOf(c.archived, &c.info).version(); got != release+c.want {
