@@ -123,6 +123,9 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		if err := v.monitor(ctx, "query-block", nil, &devices); err != nil {
 			return inv, err
 		}
+		if err := v.checkSameDisks(ctx, domain); err != nil {
+			return inv, err
+		}
 	}
 	inv.Devices = len(devices)
 	for _, x := range domain.Disks {
@@ -153,6 +156,26 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		inv.NVRAM = nvramOf(devices)
 	}
 	return inv, nil
+}
+
+// checkSameDisks returns errChanged unless the VM still has the disks of before. A monitor command waits for a hot-plug to end, but
+// reading the definition does not, so a definition that was read first may lack a disk that QEMU has already listed.
+func (v *libvirtVM) checkSameDisks(ctx context.Context, before domainXML) error {
+	var now domainXML
+	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
+		live, err := l.DomainGetXMLDesc(v.domain, 0)
+		if err != nil {
+			return err
+		}
+		return xml.Unmarshal([]byte(live), &now)
+	})
+	if err != nil {
+		return fmt.Errorf("reading the VM's definition from libvirt: %w", err)
+	}
+	if !slices.EqualFunc(before.Disks, now.Disks, func(a, b element) bool { return diskOf(a).Name == diskOf(b).Name }) {
+		return errChanged
+	}
+	return nil
 }
 
 // setState records a domain's state. A migrated domain stays defined.
