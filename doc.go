@@ -41,7 +41,7 @@
 //	intercept/ident      identifiers of groups, volumes and recovery points
 //	intercept/leaf       block hashes, state hashes and runs of blocks
 //	intercept/poison     marking and recognizing sectors whose content is lost
-//	intercept/vfs        the file system interface
+//	intercept/vfs        the file system interface; its package reserve defines the space that repeatable work leaves free
 //	intercept/durable    replacing a file atomically and durably
 //	replicate/dial       connecting to a provider node, through a web proxy if one is set
 //	replicate/blockdiff  comparing the block hashes of two versions of a volume
