@@ -60,7 +60,8 @@ func TestHandoverRepeated(t *testing.T) {
 	if err := json.Unmarshal(m["steps"], &steps); err != nil {
 		t.Fatal(err)
 	}
-	delete(m, "checksum")
+	delete(m, "checksum") // A record without these members counts as edited by hand.
+	delete(m, "generation")
 	m["state"] = json.RawMessage(`"fenced"`)
 	m["steps"], err = json.Marshal(steps[:len(steps)-2])
 	if err != nil {
