@@ -176,7 +176,7 @@ func TestLifeOfAServerToken(t *testing.T) {
 
 	write := calls.WriteRoundIn{OfRound: calls.OfRound{Machine: "db", Round: "1"}, Disk: "sda", Off: 512, Body: bytes.Repeat([]byte{0xff, ','}, api.RoundWriteMax/2)}
 	_, err = client.Do(ctx, agent, calls.WriteRound, write)
-	if f.mu.Lock(); err != nil || !bytes.Equal(f.written, append([]byte("{db 1 sda} 512 "), write.Body...)) {
+	if f.mu.Lock(); err != nil || !bytes.Equal(f.written, append([]byte("{db 1 sda false} 512 "), write.Body...)) {
 		t.Errorf("the largest write: %v, %.40q", err, f.written)
 	}
 	f.mu.Unlock()
