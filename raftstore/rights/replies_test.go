@@ -23,9 +23,9 @@ var replyFields = map[string]struct{ visible, hidden string }{
 			"nodes.reachable nodes.pack_bytes nodes.packs nodes.error nodes.disk_bytes nodes.free_bytes nodes.full nodes.bucket_error nodes.bucket_advice " +
 			"groups.group groups.name groups.head. groups.head_time groups.term groups.gateway groups.gateway_name groups.replicas groups.contact.state",
 		"nodes.shortfalls groups.number groups.keep_last groups.points groups.volumes groups.verified groups.ingest_error groups.quota_bytes " +
-			"groups.held_bytes groups.kept groups.stuck groups.unverified_ms groups.contact.age_ms groups.contact.lag_ms groups.contact.policy"},
+			"groups.held_bytes groups.kept groups.lost groups.stuck groups.unverified_ms groups.contact.age_ms groups.contact.lag_ms groups.contact.policy"},
 	"Provider/Points":       {"more newest kept named now", "points"}, // the counts are set only for a request that names a group
-	"Provider/Disks":        {"edition changes", "disks"},
+	"Provider/Disks":        {"edition changes place.use place.error", "disks place.allocated place.size place.free"},
 	"Provider/DeletePoints": {"deleted", ""},
 	"Points/Pins":           {"", "pins"},
 	"Points/Scrub":          {scrubFields, "nodes.damages"},
