@@ -51,6 +51,32 @@ const (
 	NICRTL8139 NICModel = "rtl8139"
 )
 
+// Clock is the time that a machine's hardware clock shows.
+type Clock string
+
+// The kinds of clocks.
+const (
+	ClockUTC   Clock = "utc"
+	ClockLocal Clock = "localtime"
+)
+
+// PCIBridge is the kind of device that provides a PCI bus. It decides whether Linux names an interface after its bus or its slot.
+type PCIBridge string
+
+// The kinds of PCI bridges, with libvirt's names.
+const (
+	BridgeRootPort  PCIBridge = "pcie-root-port"
+	BridgePCI       PCIBridge = "pci-bridge"
+	BridgePCIeToPCI PCIBridge = "pcie-to-pci-bridge"
+)
+
+// PCIPosition is the place of a device as the guest sees it, for example in the output of lspci.
+type PCIPosition struct {
+	Bus    int       `json:"bus" yaml:"bus"`
+	Slot   int       `json:"slot" yaml:"slot"`
+	Bridge PCIBridge `json:"bridge,omitempty" yaml:"bridge,omitempty" enum:"pcie-root-port,pci-bridge,pcie-to-pci-bridge" doc:"absent on bus 0"`
+}
+
 // MachineDefinition is the hardware of the machine whose disks are the volumes of a group. It comes from the source site, which the
 // standby site does not trust. Therefore no field may name a file, a device, a network or a command of a hypervisor.
 type MachineDefinition struct {
@@ -58,11 +84,16 @@ type MachineDefinition struct {
 	MemoryBytes   int64         `json:"memory_bytes"`
 	Firmware      Firmware      `json:"firmware" enum:"bios,uefi,uefi-secure"`
 	Chipset       Chipset       `json:"chipset,omitempty" enum:"i440fx,q35" doc:"absent: q35 with UEFI, and i440fx with BIOS or IDE disks"`
-	OS            GuestOS       `json:"os,omitempty" enum:"linux,windows" doc:"windows gets a clock in local time and a new generation ID"`
+	OS            GuestOS       `json:"os,omitempty" enum:"linux,windows" doc:"windows gets a new generation ID"`
 	UUID          string        `json:"uuid,omitempty" doc:"the system UUID that the guest sees"`
 	Disks         []MachineDisk `json:"disks,omitempty" doc:"in the order in which the guest finds them"`
 	NICs          []MachineNIC  `json:"nics,omitempty"`
 	UEFIVariables string        `json:"uefi_variables,omitempty" doc:"the volume that holds the firmware's variable store; it is not a disk of the machine"`
+
+	Sockets  int      `json:"sockets,omitempty" doc:"processor sockets; absent: 1"`
+	Threads  int      `json:"threads,omitempty" doc:"for each core; absent: 1"`
+	Clock    Clock    `json:"clock,omitempty" enum:"utc,localtime" doc:"absent: localtime for windows, and otherwise utc"`
+	Warnings []string `json:"warnings,omitempty" doc:"what a copy lacks, and what may keep it from booting or from reaching its network"`
 }
 
 // MachineDisk attaches a volume to a machine.
@@ -73,6 +104,7 @@ type MachineDisk struct {
 	Serial            string  `json:"serial,omitempty" doc:"the serial number that the guest sees"`
 	BlockSize         int     `json:"block_size,omitempty" doc:"logical sector size, 512 or 4096; absent: the volume's block size"`
 	PhysicalBlockSize int     `json:"physical_block_size,omitempty" doc:"512 or 4096; absent: the logical sector size"`
+	WWN               string  `json:"wwn,omitempty" doc:"16 hexadecimal digits in lower case; only on the buses scsi and ide"`
 }
 
 // MachineNIC is a network interface of a machine.
@@ -80,6 +112,11 @@ type MachineNIC struct {
 	MAC     string   `json:"mac,omitempty" doc:"in lower case, with colons; absent: the hypervisor chooses one"`
 	Model   NICModel `json:"model" enum:"virtio,e1000e,e1000,vmxnet3,rtl8139"`
 	Network string   `json:"network,omitempty" doc:"the name of the network at the source; only a mapping at the standby site connects it to anything"`
+
+	PortGroup string      `json:"port_group,omitempty" doc:"a mapping of NETWORK/PORT_GROUP takes precedence over one of the network"`
+	LinkDown  bool        `json:"link_down,omitempty" doc:"the interface is unplugged"`
+	PCI       PCIPosition `json:"pci,omitzero" doc:"absent: the hypervisor chooses one"`
+	ACPIIndex int         `json:"acpi_index,omitempty" doc:"Linux names the interface eno and this number"`
 }
 
 // The sources of a Machine's definition.

@@ -63,6 +63,8 @@ type Protection struct {
 	Warnings []string           `json:"warnings,omitempty"`
 	Standby  *ProtectionStandby `json:"standby,omitempty"`
 
+	CopyWarnings []string `json:"copy_warnings,omitempty" doc:"the warnings of the machine's definition; they raise no alert"`
+
 	StandbyState string `json:"standby_state" enum:"none,incomplete,filling,ready,failed,unknown" doc:"combined state of the standby disks of all its volumes"`
 	Leftovers    bool   `json:"leftovers,omitempty" doc:"protection has ended, but the protector has not yet confirmed that it removed its change tracking"`
 }

@@ -48,12 +48,16 @@ const (
 type PlanCheck struct {
 	Kind     string `json:"kind" enum:"agent,port,run,hook"`
 	Argument string `json:"argument,omitempty" doc:"port: IPV4:PORT; run: a command line for the guest's shell; hook: a name in the node's setting check_hooks"`
+	Static   bool   `json:"static,omitempty" doc:"port: in a drill, the guest must have the address without DHCP"`
 }
 
 // String returns the check as a plan file spells it.
 func (c PlanCheck) String() string {
 	if c.Argument == "" {
 		return c.Kind
+	}
+	if c.Static {
+		return c.Kind + " " + c.Argument + " static"
 	}
 	return c.Kind + " " + c.Argument
 }

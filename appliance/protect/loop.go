@@ -228,6 +228,10 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		if r.hasChecks {
 			seal.Checked, seal.ShutOff = r.checked(), result.ShutOff
 		}
+		if seal.Machine != nil && orders.Protocol < api.RoundProtocol { // such a gateway refuses the field
+			seal.Machine = new(*seal.Machine)
+			seal.Machine.Warnings = nil
+		}
 		if !result.Moment.IsZero() {
 			seal.Age = max(time.Since(result.Moment).Seconds(), 0)
 		}

@@ -18,16 +18,20 @@ func TestDrill(t *testing.T) {
 	image := s.buildGuest(t, "db", guest.Disk{Script: `
 		dd if=/dev/urandom of=/written bs=4k count=1 conv=fsync
 		udhcpc -q -t 100 -T 1
+		ip addr add 10.0.21.5/24 dev eth0
 		nc -w 1 10.0.20.9 6379 || true
 		httpd -p 5432`})
 	s.addMachine(t, "db", image, drillHardware("db", api.FirmwareBIOS, "VLAN20"))
 	s.snapshot(t, "db", "first")
 	s.setPlan(t, "shop", "networks: {VLAN20: lo}", "objective: 1h", "steps:",
-		`- - {group: gw/db, within: 150s, check: [agent, "port 10.0.20.5:5432", "run test -s /written", "hook true"]}`)
+		`- - {group: gw/db, within: 150s, check: [agent, "port 10.0.20.5:5432", "port 10.0.21.5:5432 static", "run test -s /written", "hook true"]}`)
 
 	db := s.execute(t, api.ResultPassed, "drill", "shop").Machines[0]
 	if !slices.Equal(db.Outside, []string{"10.0.20.9:6379"}) {
 		t.Errorf("the guest is said to have tried %q", db.Outside)
+	}
+	if text := strings.Join(db.Warnings, "\n"); !strings.Contains(text, "got 10.0.20.5 from the drill's DHCP") || strings.Contains(text, "10.0.21.5") {
+		t.Errorf("the warnings do not name exactly the leased address:\n%s", text)
 	}
 	if db.BytesRead < 10<<20 || db.BytesRead > 48<<20 {
 		t.Errorf("the guest has read %d bytes of its 96 MiB", db.BytesRead)

@@ -56,6 +56,8 @@ type machine struct {
 	standby  error               // why a standby disk could not be added
 	invalid  error               // why the machine's latest definition was not stored
 
+	copyWarnings []string // of the latest definition
+
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu
 }
 

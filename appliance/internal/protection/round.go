@@ -369,7 +369,7 @@ func (m *machine) setDefinition(def api.MachineDefinition) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.invalid, m.definition = err, string(encoded)
+	m.invalid, m.definition, m.copyWarnings = err, string(encoded), def.Warnings
 	return nil
 }
 

@@ -144,7 +144,9 @@ func (m *machine) describeSource() api.Protection {
 		out.State = api.ProtectionActive
 	}
 	m.describeChecks(&out, now)
-	if m.invalid != nil && ended == "" {
+	if m.invalid == nil {
+		out.CopyWarnings = m.copyWarnings
+	} else if ended == "" {
 		out.Warnings = append(out.Warnings, "the machine's definition is not stored with its recovery points: "+m.invalid.Error())
 	}
 	if m.standby != nil && ended == "" {

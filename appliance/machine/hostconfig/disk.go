@@ -18,6 +18,7 @@ func newDiskXML(d machinedef.Disk, location Disk, device string) libvirtxml.Doma
 		Source: newSourceXML(location),
 		Target: &libvirtxml.DomainDiskTarget{Dev: device, Bus: string(d.Bus)},
 		Serial: d.Serial,
+		WWN:    d.WWN,
 	}
 	if logical, physical := sectorSizes(d); physical > 512 {
 		x.BlockIO = &libvirtxml.DomainDiskBlockIO{LogicalBlockSize: uint(logical), PhysicalBlockSize: uint(physical)}

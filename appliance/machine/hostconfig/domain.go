@@ -24,6 +24,7 @@ func (m *Machine) DomainXML() (string, error) {
 		return "", err
 	}
 	def := m.Definition
+	sockets, cores, threads := machinedef.Topology(def)
 	d := libvirtxml.Domain{
 		Type:     "kvm",
 		Name:     m.Name,
@@ -32,8 +33,8 @@ func (m *Machine) DomainXML() (string, error) {
 		VCPU:     &libvirtxml.DomainVCPU{Value: uint(def.CPUs)},
 		OS:       m.osXML(),
 		Features: &libvirtxml.DomainFeatureList{ACPI: &libvirtxml.DomainFeature{}, APIC: &libvirtxml.DomainFeatureAPIC{}},
-		CPU:      &libvirtxml.DomainCPU{Mode: "host-passthrough"},
-		Clock:    &libvirtxml.DomainClock{Offset: "utc"},
+		CPU:      &libvirtxml.DomainCPU{Mode: "host-passthrough", Topology: &libvirtxml.DomainCPUTopology{Sockets: sockets, Cores: cores, Threads: threads}},
+		Clock:    &libvirtxml.DomainClock{Offset: string(machinedef.Clock(def))},
 		Devices:  commonDevices(),
 	}
 	if m.Emulated {
@@ -43,15 +44,13 @@ func (m *Machine) DomainXML() (string, error) {
 		d.Metadata = &libvirtxml.DomainMetadata{XML: fmt.Sprintf(`<weir:run xmlns:weir="%s" id="%s"/>`, MetadataNamespace, html.EscapeString(m.RunID))}
 	}
 	if def.OS == api.GuestWindows { // a domain controller learns from a new generation ID that it was restored
-		d.Clock.Offset, d.GenID = "localtime", &libvirtxml.DomainGenID{}
+		d.GenID = &libvirtxml.DomainGenID{}
 	}
 	if def.Firmware == api.FirmwareUEFISecure {
 		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
 	m.addDisks(d.Devices)
-	for i, nic := range def.NICs {
-		d.Devices.Interfaces = append(d.Devices.Interfaces, newInterfaceXML(nic, m.Networks[i]))
-	}
+	m.addInterfaces(d.Devices)
 	return d.Marshal()
 }
 
@@ -83,7 +82,9 @@ func (m *Machine) osXML() *libvirtxml.DomainOS {
 		{Name: "enrolled-keys", Enabled: secure},
 		{Name: "secure-boot", Enabled: secure},
 	}}
-	if store, ok := m.variables(); ok {
+	if store, ok := m.variables(); ok && store.Kind == File {
+		x.NVRam = &libvirtxml.DomainNVRam{NVRam: store.Place} // the only form that libvirt before 8.5 accepts
+	} else if ok {
 		x.NVRam = &libvirtxml.DomainNVRam{Source: newSourceXML(store)}
 	}
 	return x
@@ -120,28 +121,4 @@ func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 		used[prefix]++
 		devices.Disks = append(devices.Disks, x)
 	}
-}
-
-func newInterfaceXML(nic machinedef.NIC, n Network) libvirtxml.DomainInterface {
-	x := libvirtxml.DomainInterface{Model: &libvirtxml.DomainInterfaceModel{Type: string(nic.Model)}, Source: &libvirtxml.DomainInterfaceSource{}}
-	if nic.MAC != "" {
-		x.MAC = &libvirtxml.DomainInterfaceMAC{Address: nic.MAC}
-	}
-	switch {
-	case n.Bridge != "":
-		x.Source.Bridge = &libvirtxml.DomainInterfaceSourceBridge{Bridge: n.Bridge}
-	case n.Libvirt != "":
-		x.Source.Network = &libvirtxml.DomainInterfaceSourceNetwork{Network: n.Libvirt}
-	default:
-		local, remote := n.Tunnel.Local, n.Tunnel.Remote
-		x.Source.UDP = &libvirtxml.DomainInterfaceSourceUDP{
-			Address: remote.Addr().Unmap().String(),
-			Port:    uint(remote.Port()),
-			Local:   &libvirtxml.DomainInterfaceSourceLocal{Address: local.Addr().Unmap().String(), Port: uint(local.Port())},
-		}
-	}
-	if n.Unplugged {
-		x.Link = &libvirtxml.DomainInterfaceLink{State: "down"}
-	}
-	return x
 }

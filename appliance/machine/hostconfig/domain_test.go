@@ -66,7 +66,7 @@ func TestDomainXML(t *testing.T) {
 	m.Disks["log"], m.Networks[1] = Disk{NBD, "nbd+unix:///log@c?socket=/run/x.sock"}, Network{Tunnel: testTunnel}
 	text, err := m.DomainXML()
 	wantInOrder(t, text, err, `type="kvm"`, "<uuid>4237c38c-", "<genid>", `id="0a1b2c3d"`, `<memory unit="MiB">1024<`, "<vcpu>4<",
-		`firmware="efi"`, `machine="q35"`, `enabled="yes" name="secure-boot"`, `<nvram type="file">`, `file="/srv/vars.fd"`, `<smm state="on">`, `offset="localtime"`,
+		`firmware="efi"`, `machine="q35"`, `enabled="yes" name="secure-boot"`, `<nvram>/srv/vars.fd<`, `<smm state="on">`, `offset="localtime"`,
 		`<disk type="block"`, `dev="/srv/link to lv"`, `logical_block_size="4096"`, `dev="sda" bus="scsi"`, `<boot order="2">`,
 		`<disk type="file"`, `file="/dev/shm/os.img"`, `logical_block_size="512" physical_block_size="4096"`, `dev="sdb" bus="sata"`, "<serial>WD-1<", `<boot order="1">`,
 		`protocol="nbd" name="log@c"`, `transport="unix" socket="/run/x.sock"`, `dev="vda" bus="virtio"`, `model="virtio-scsi"`,
@@ -78,11 +78,11 @@ func TestDomainXML(t *testing.T) {
 
 func TestProxmoxCommands(t *testing.T) {
 	const want = `vmid=$(pvesh get /cluster/nextid)
-qm create "$vmid" --name db-1 --cores 4 --cpu host --memory 1024 --machine q35 --bios ovmf --ostype win10 --scsihw virtio-scsi-pci --serial0 socket --agent 1 --smbios1 uuid=4237c38c-0000-4000-8000-0123456789ab
-qm set "$vmid" --efidisk0 local-lvm:0,efitype=4m,import-from=/srv/vars.fd
-qm set "$vmid" --scsi0 '/srv/link to lv,format=raw'
+qm create "$vmid" --name db-1 --sockets 1 --cores 4 --cpu host --memory 1024 --machine q35 --bios ovmf --ostype win10 --scsihw virtio-scsi-pci --serial0 socket --agent 1 --smbios1 uuid=4237c38c-0000-4000-8000-0123456789ab
+qm set "$vmid" --efidisk0 local-lvm:0,efitype=4m,pre-enrolled-keys=1,import-from=/srv/vars.fd
+qm set "$vmid" --scsi0 'local-lvm:0,import-from=/srv/link to lv,format=raw'
 qm set "$vmid" --sata0 /dev/shm/os.img,format=raw,serial=WD-1
-qm set "$vmid" --virtio0 /srv/log.img,format=raw
+qm set "$vmid" --virtio0 local-lvm:0,import-from=/srv/log.img,format=raw
 qm set "$vmid" '--args=-global scsi-hd.logical_block_size=4096 -global scsi-hd.physical_block_size=4096'
 qm set "$vmid" --boot 'order=sata0;scsi0'
 qm set "$vmid" --net0 e1000e=00:50:56:AA:BB:01,bridge=br20

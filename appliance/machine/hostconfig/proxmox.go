@@ -3,6 +3,7 @@ package hostconfig
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
@@ -16,11 +17,14 @@ var proxmoxBuses = map[api.DiskBus]struct {
 	device string
 }{api.BusVirtio: {16, "virtio-blk-pci"}, api.BusSCSI: {31, "scsi-hd"}, api.BusSATA: {6, "ide-hd"}, api.BusIDE: {4, "ide-hd"}}
 
-var notInHostName = regexp.MustCompile(`[^A-Za-z0-9]+`)
+var (
+	notInHostName = regexp.MustCompile(`[^A-Za-z0-9]+`)
+	vlanSuffix    = regexp.MustCompile(`\.([0-9]+)$`)
+)
 
 // ProxmoxCommands validates the machine and returns the shell commands that create it on Proxmox VE under the next free ID (see
-// qm(1)). The machine uses its disks in place. storage names the Proxmox storage for the UEFI variables. Each network must be a
-// bridge.
+// qm(1)). The machine uses devices below /dev in place. Proxmox VE attaches no other path, so the other disks and the UEFI variables are
+// copied to the given storage. Each network must be a bridge, or BRIDGE.VLAN.
 func (m *Machine) ProxmoxCommands(storage string) (string, error) {
 	if err := m.check(); err != nil {
 		return "", err
@@ -37,7 +41,7 @@ func (m *Machine) ProxmoxCommands(storage string) (string, error) {
 			return "", fmt.Errorf("%w: qm cannot use the path %q, because it has a comma, an equals sign or a line break", api.ErrUnsupported, d.Place)
 		}
 	}
-	disks, err := m.proxmoxDisks()
+	disks, err := m.proxmoxDisks(storage)
 	if err != nil {
 		return "", err
 	}
@@ -60,10 +64,15 @@ func (m *Machine) proxmoxBoard() []string {
 	if def.Firmware == api.FirmwareBIOS {
 		bios = "seabios"
 	}
-	options := []string{"--cores", fmt.Sprint(def.CPUs), "--cpu", "host", "--memory", fmt.Sprint(m.memoryMiB()), "--machine", m.machineType(),
+	sockets, _, _ := machinedef.Topology(def) // Proxmox VE has no threads
+	options := []string{"--sockets", fmt.Sprint(sockets), "--cores", fmt.Sprint(def.CPUs / sockets), "--cpu", "host",
+		"--memory", fmt.Sprint(m.memoryMiB()), "--machine", m.machineType(),
 		"--bios", bios, "--ostype", system, "--scsihw", "virtio-scsi-pci", "--serial0", "socket", "--agent", "1"}
 	if name := strings.Trim(notInHostName.ReplaceAllString(m.Name, "-"), "-"); name != "" {
 		options = append([]string{"--name", name}, options...)
+	}
+	if def.Clock != "" {
+		options = append(options, "--localtime", proxmoxBool(def.Clock == api.ClockLocal))
 	}
 	if def.UUID != "" {
 		options = append(options, "--smbios1", "uuid="+def.UUID)
@@ -71,21 +80,27 @@ func (m *Machine) proxmoxBoard() []string {
 	return options
 }
 
-func (m *Machine) proxmoxVariables(storage string) [][]string {
-	switch store, ok := m.variables(); {
-	case ok:
-		return [][]string{{"--efidisk0", storage + ":0,efitype=4m,import-from=" + store.Place}}
-	case m.Definition.Firmware == api.FirmwareUEFISecure:
-		return [][]string{{"--efidisk0", storage + ":1,efitype=4m,pre-enrolled-keys=1"}}
-	case m.Definition.Firmware == api.FirmwareUEFI:
-		return [][]string{{"--efidisk0", storage + ":1,efitype=4m,pre-enrolled-keys=0"}}
+func proxmoxBool(on bool) string {
+	if on {
+		return "1"
 	}
-	return nil
+	return "0"
+}
+
+func (m *Machine) proxmoxVariables(storage string) [][]string {
+	if m.Definition.Firmware == api.FirmwareBIOS {
+		return nil
+	}
+	kind := ",efitype=4m,pre-enrolled-keys=" + proxmoxBool(m.Definition.Firmware == api.FirmwareUEFISecure)
+	if store, ok := m.variables(); ok {
+		return [][]string{{"--efidisk0", storage + ":0" + kind + ",import-from=" + store.Place}}
+	}
+	return [][]string{{"--efidisk0", storage + ":1" + kind}}
 }
 
 // proxmoxDisks returns the options for the disks and the boot order. Proxmox VE has no option for a sector size, so QEMU gets it as
 // a default for all disks of one kind.
-func (m *Machine) proxmoxDisks() (options [][]string, err error) {
+func (m *Machine) proxmoxDisks(storage string) (options [][]string, err error) {
 	used, sectors := map[api.DiskBus]int{}, map[string]int{}
 	var bootable [machinedef.DisksMax + 1]string
 	var globals []string
@@ -104,6 +119,12 @@ func (m *Machine) proxmoxDisks() (options [][]string, err error) {
 		case sectors[bus.device] != size:
 			return nil, fmt.Errorf("%w: Proxmox VE cannot mix sectors of 512 and 4096 bytes on the bus %s", api.ErrUnsupported, d.Bus)
 		}
+		if !strings.HasPrefix(drive, "/dev/") {
+			drive = storage + ":0,import-from=" + drive
+		}
+		if d.WWN != "" {
+			drive += ",wwn=0x" + d.WWN
+		}
 		if d.Serial != "" {
 			drive += ",serial=" + d.Serial[:min(len(d.Serial), 20)]
 		}
@@ -116,7 +137,26 @@ func (m *Machine) proxmoxDisks() (options [][]string, err error) {
 	return append(options, []string{"--boot", "order=" + order}), nil
 }
 
+// ProxmoxNumbers returns the N of each interface netN, which decides its PCI position. kept is false if that moves an interface.
+func (m *Machine) ProxmoxNumbers() (numbers []int, kept bool) {
+	nics := m.Definition.NICs
+	var inOrder []int
+	for i, nic := range nics {
+		inOrder = append(inOrder, i)
+		for n := range machinedef.NICsMax {
+			if hasPosition(nic) && nic.PCI == machinedef.ProxmoxPosition(machinedef.Chipset(m.Definition), n) {
+				numbers = append(numbers, n)
+			}
+		}
+	}
+	if len(numbers) < len(nics) {
+		return inOrder, !slices.ContainsFunc(nics, hasPosition)
+	}
+	return numbers, true
+}
+
 func (m *Machine) proxmoxNICs() (options [][]string, err error) {
+	numbers, _ := m.ProxmoxNumbers()
 	for i, nic := range m.Definition.NICs {
 		n, card := m.Networks[i], string(nic.Model)
 		if n.Bridge == "" || strings.ContainsAny(n.Bridge, ",=") {
@@ -125,10 +165,11 @@ func (m *Machine) proxmoxNICs() (options [][]string, err error) {
 		if nic.MAC != "" {
 			card += "=" + strings.ToUpper(nic.MAC)
 		}
-		if card += ",bridge=" + n.Bridge; n.Unplugged {
+		card += ",bridge=" + vlanSuffix.ReplaceAllString(n.Bridge, ",tag=$1")
+		if n.Unplugged || nic.LinkDown {
 			card += ",link_down=1"
 		}
-		options = append(options, []string{fmt.Sprint("--net", i), card})
+		options = append(options, []string{fmt.Sprint("--net", numbers[i]), card})
 	}
 	return options, nil
 }

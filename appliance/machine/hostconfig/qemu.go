@@ -25,18 +25,22 @@ func (m *Machine) CommandLine() (string, error) {
 	if m.Emulated {
 		accelerator = "-accel tcg -cpu max"
 	}
+	sockets, cores, threads := machinedef.Topology(def)
 	parts := []string{"qemu-system-x86_64 " + accelerator, "-machine " + m.machineType(), "-name " + shell.Quote(nameOption(m.Name)),
-		fmt.Sprintf("-smp %d", def.CPUs), fmt.Sprintf("-m %d", m.memoryMiB())}
+		fmt.Sprintf("-smp %d,sockets=%d,cores=%d,threads=%d", def.CPUs, sockets, cores, threads), fmt.Sprintf("-m %d", m.memoryMiB())}
 	if def.UUID != "" {
 		parts = append(parts, "-uuid "+def.UUID)
 	}
+	if machinedef.Clock(def) == api.ClockLocal {
+		parts = append(parts, "-rtc base=localtime")
+	}
 	if def.OS == api.GuestWindows {
-		parts = append(parts, "-rtc base=localtime -device vmgenid")
+		parts = append(parts, "-device vmgenid")
 	}
 	if slices.ContainsFunc(m.volumes(), func(volume string) bool { return m.Disks[volume].usesTLS() }) {
 		parts = append(parts, tlsObject)
 	}
-	parts = slices.Concat(parts, m.firmwareOptions(), m.diskOptions(), m.nicOptions())
+	parts = slices.Concat(parts, m.firmwareOptions(), m.nicOptions(), m.diskOptions())
 	return strings.Join(parts, " \\\n  "), nil
 }
 
@@ -86,6 +90,12 @@ func (m *Machine) diskOptions() (parts []string) {
 		if d.Serial != "" {
 			device += ",serial=" + d.Serial
 		}
+		if d.Serial != "" && d.Bus == api.BusSCSI { // as libvirt does; without it, QEMU 10 refuses more than 20 characters
+			device += ",device_id=" + d.Serial
+		}
+		if d.WWN != "" {
+			device += ",wwn=0x" + d.WWN
+		}
 		if boot[i] > 0 {
 			device += fmt.Sprintf(",bootindex=%d", boot[i])
 		}
@@ -113,31 +123,6 @@ func sectorOptions(d machinedef.Disk) string {
 		return ""
 	}
 	return fmt.Sprintf(",logical_block_size=%d,physical_block_size=%d", logical, physical)
-}
-
-func (m *Machine) nicOptions() (parts []string) {
-	if len(m.Networks) == 0 {
-		return []string{"-nic none"}
-	}
-	for i, n := range m.Networks {
-		option, nic := "user", m.Definition.NICs[i]
-		switch {
-		case n.Unplugged:
-			option = "user,restrict=on" // the command line cannot take a link down
-		case n.Bridge != "":
-			option = "bridge,br=" + escapeCommas(n.Bridge)
-		case n.Libvirt == "":
-			option = fmt.Sprintf("socket,udp=%s,localaddr=%s", n.Tunnel.Remote, n.Tunnel.Local)
-		}
-		if option += ",model=" + string(nic.Model); nic.Model == api.NICVirtio {
-			option += "-net-pci"
-		}
-		if nic.MAC != "" {
-			option += ",mac=" + nic.MAC
-		}
-		parts = append(parts, "-nic "+shell.Word(option))
-	}
-	return parts
 }
 
 // escapeCommas doubles the commas in the value of a QEMU option, because a single comma ends the value.

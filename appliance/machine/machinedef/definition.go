@@ -2,6 +2,7 @@ package machinedef
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -34,6 +35,31 @@ func Chipset(d Definition) api.Chipset {
 	return api.ChipsetQ35
 }
 
+// Clock returns the clock that d states, or else the one that its operating system expects.
+func Clock(d Definition) api.Clock {
+	if d.OS == api.GuestWindows {
+		return cmp.Or(d.Clock, api.ClockLocal)
+	}
+	return cmp.Or(d.Clock, api.ClockUTC)
+}
+
+// Topology divides the processors of d. A plan or a flag can change their number, and one that does not fit gets a single socket.
+func Topology(d Definition) (sockets, cores, threads int) {
+	sockets, threads = max(d.Sockets, 1), max(d.Threads, 1)
+	if d.CPUs%(sockets*threads) != 0 {
+		return 1, d.CPUs, 1
+	}
+	return sockets, d.CPUs / (sockets * threads), threads
+}
+
+// NetworkName returns the most specific name under which the network of an interface can be mapped.
+func NetworkName(nic NIC) string {
+	if nic.PortGroup == "" {
+		return nic.Network
+	}
+	return nic.Network + "/" + nic.PortGroup
+}
+
 // BootOrder returns the position of each disk of d in the boot order, or 0 for a disk that does not boot.
 func BootOrder(d Definition) []int {
 	order := make([]int, len(d.Disks))
@@ -46,7 +72,7 @@ func BootOrder(d Definition) []int {
 	return order
 }
 
-// EncodedBytesMax limits an encoded definition. Every valid definition fits.
+// EncodedBytesMax limits an encoded definition.
 const EncodedBytesMax = 32 << 10
 
 // Encode validates d and returns its stored form. Equal definitions have equal encodings.
@@ -58,14 +84,22 @@ func Encode(d Definition) ([]byte, error) {
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	err := e.Encode(d)
-	return bytes.TrimSpace(b.Bytes()), err
+	encoded := bytes.TrimSpace(b.Bytes())
+	return encoded, cmp.Or(err, checkEncodedSize(encoded))
+}
+
+func checkEncodedSize(b []byte) error {
+	if len(b) > EncodedBytesMax {
+		return fmt.Errorf("%w: the machine definition has %d bytes, and the limit is %d", api.ErrInvalid, len(b), EncodedBytesMax)
+	}
+	return nil
 }
 
 // Decode reads and validates the stored form of a definition. It ignores fields that a later version has added.
 func Decode(b []byte) (Definition, error) {
 	var d Definition
-	if len(b) > EncodedBytesMax {
-		return d, fmt.Errorf("%w: the machine definition has %d bytes, and the limit is %d", api.ErrInvalid, len(b), EncodedBytesMax)
+	if err := checkEncodedSize(b); err != nil {
+		return d, err
 	}
 	if err := json.Unmarshal(b, &d); err != nil {
 		return Definition{}, fmt.Errorf("%w: machine definition: %v", api.ErrInvalid, err)

@@ -90,7 +90,7 @@ func TestDetect(t *testing.T) {
 func TestStoredForm(t *testing.T) {
 	stored := strings.TrimSpace(sample(t, "stored-0.3.0.json"))
 	want := samples["db.xml"].want
-	want.UEFIVariables = "db-nvram"
+	want.UEFIVariables, want.Sockets = "db-nvram", 0
 	if got, err := Decode([]byte(stored)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v\nwant %+v", got, err, want)
 	}

@@ -68,6 +68,9 @@ func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 		}
 		attach(Disk{Volume: v.Name, Bus: defaultBus(d)})
 	}
+	if Chipset(fitted) != Chipset(d) { // the last IDE disk is gone, but the positions of the interfaces depend on the chipset
+		fitted.Chipset = Chipset(d)
+	}
 	return fitted, notes
 }
 

@@ -36,7 +36,7 @@ func (b *builder) addForeignDisk(line int, controller string, source DiskSource)
 }
 
 // addForeignNIC adds an interface of the given model. The operating system must be set.
-func (b *builder) addForeignNIC(line int, mac value, model, network string) {
+func (b *builder) addForeignNIC(line int, mac value, model, network string) *NIC {
 	kept := api.NICModel(strings.ToLower(model))
 	if kept != api.NICE1000 && kept != api.NICE1000E && kept != api.NICVirtio {
 		if kept = api.NICE1000E; b.Definition.OS == api.GuestLinux {
@@ -44,7 +44,7 @@ func (b *builder) addForeignNIC(line int, mac value, model, network string) {
 		}
 		b.drop(line, "the network adapter model %.40q; the machine gets %s", model, kept)
 	}
-	b.addNIC(line, mac, string(kept), network)
+	return b.addNIC(line, mac, string(kept), network)
 }
 
 // setForeignFirmware selects UEFI, whose variables are in a format that OVMF cannot read.

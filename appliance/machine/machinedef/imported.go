@@ -62,15 +62,6 @@ func lineError(line int, format string, args ...any) error {
 	return fmt.Errorf("%w: line %d: %s", api.ErrInvalid, line, fmt.Sprintf(format, args...))
 }
 
-// drop records a part of the source that the definition omits or replaces.
-func (b *builder) drop(line int, format string, args ...any) {
-	b.Dropped = append(b.Dropped, fmt.Sprintf("line %d: %s", line, fmt.Sprintf(format, args...)))
-}
-
-func (b *builder) dropTPM(line int) {
-	b.drop(line, "the TPM; a disk that is encrypted with it, for example by BitLocker, will ask for its recovery key")
-}
-
 // number parses a decimal number that is not negative. It returns absent if the file does not have the value.
 func (b *builder) number(what string, v value, absent int) int {
 	if v.line == 0 {
@@ -86,6 +77,39 @@ func (b *builder) number(what string, v value, absent int) int {
 
 func (b *builder) setCPUs(v value) {
 	b.Definition.CPUs, b.lines["cpus"] = b.number("processors", v, 1), v.line
+}
+
+// setTopology follows setCPUs. It stores only what differs from the default.
+func (b *builder) setTopology(line, sockets, threads int) {
+	d := &b.Definition
+	if min(sockets, threads) < 1 || max(sockets, threads) > CPUsMax || d.CPUs%(sockets*threads) != 0 {
+		b.drop(line, "the processor topology; the machine gets one socket")
+		return
+	}
+	if sockets > 1 {
+		d.Sockets = sockets
+	}
+	if threads > 1 {
+		d.Threads = threads
+	}
+}
+
+// setCoresPerSocket is setTopology for VMware's setting, which may be absent or 0.
+func (b *builder) setCoresPerSocket(v value) {
+	if cores := b.number("cores per socket", v, 0); cores > 0 {
+		b.setTopology(v.line, b.Definition.CPUs/cores, 1)
+	}
+}
+
+// setClock stores the clock if it is not the default of the operating system, which must be set.
+func (b *builder) setClock(local bool) {
+	clock := api.ClockUTC
+	if local {
+		clock = api.ClockLocal
+	}
+	if clock != Clock(b.Definition) {
+		b.Definition.Clock = clock
+	}
 }
 
 // setMemory sets the memory to v times unit bytes.
@@ -114,12 +138,17 @@ func (b *builder) addDisk(line int, d Disk, source DiskSource) {
 		b.drop(line, "the serial number %.60q, which is not 1 to 36 letters, digits and _.+-", d.Serial)
 		d.Serial = ""
 	}
+	d.WWN = canonicalWWN(d.WWN)
+	if !validWWN(d) {
+		b.drop(line, "the WWN %.40q; only SCSI and IDE disks can have one, of 16 hexadecimal digits", d.WWN)
+		d.WWN = ""
+	}
 	b.lines[fmt.Sprintf("disks[%d]", len(b.Sources))] = line
 	b.Definition.Disks, b.Sources = append(b.Definition.Disks, d), append(b.Sources, source)
 }
 
 // addNIC adds an interface. It replaces a model that Weir does not offer with one for which every current guest has a driver.
-func (b *builder) addNIC(line int, mac value, model, network string) {
+func (b *builder) addNIC(line int, mac value, model, network string) *NIC {
 	nic := NIC{MAC: canonicalMAC(mac.text), Model: api.NICModel(strings.ToLower(model)), Network: network}
 	if !slices.Contains(nicModels, nic.Model) {
 		b.drop(line, "the network adapter model %.40q; the machine gets %s", model, api.NICE1000E)
@@ -128,7 +157,10 @@ func (b *builder) addNIC(line int, mac value, model, network string) {
 	field := fmt.Sprintf("nics[%d]", len(b.Definition.NICs))
 	b.lines[field], b.lines[field+".mac"] = line, mac.line
 	b.Definition.NICs = append(b.Definition.NICs, nic)
+	return &b.Definition.NICs[len(b.Definition.NICs)-1]
 }
+
+func canonicalWWN(s string) string { return strings.TrimPrefix(strings.ToLower(s), "0x") }
 
 // canonicalMAC returns a MAC address in the form that a definition requires, and other text unchanged.
 func canonicalMAC(s string) string {

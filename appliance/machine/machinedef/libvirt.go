@@ -2,6 +2,8 @@ package machinedef
 
 import (
 	"cmp"
+	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -28,26 +30,69 @@ func readLibvirt(domain *element) (Imported, error) {
 	b.setMemory(domain.find("memory").text(), b.libvirtUnit(domain.find("memory").attr("unit")))
 	b.setUUID(domain.find("uuid").text())
 	b.libvirtBoot(domain.find("os"))
-	system := domain.find("metadata", "libosinfo", "os").attr("id").text
-	if strings.Contains(system, "microsoft.com/win") || domain.find("features", "hyperv") != nil || domain.find("clock").attr("offset").text == "localtime" {
-		b.Definition.OS = api.GuestWindows
-	}
+	b.libvirtSystem(domain)
+	b.libvirtProcessor(domain.find("cpu"))
 	for _, e := range domain.children {
 		switch e.name {
-		case "cputune", "numatune", "memoryBacking", "memtune", "blkiotune", "launchSecurity", "sysinfo", "commandline":
-			b.drop(e.line, "the settings in <%s>", e.name)
-		case "cpu":
-			if e.find("model") != nil || e.find("topology") != nil {
-				b.drop(e.line, "the processor model and topology; the machine gets the processor of its hypervisor")
-			}
+		case "uuid", "memory", "vcpu", "os", "clock", "cpu", "metadata":
+			// They were read above.
+		case "name", "title", "description", "currentMemory", "genid", "iothreads", "on_poweroff", "on_reboot", "on_crash", "pm", "resource", "seclabel":
+			// The machine gets its own, or does not need them.
+		case "features":
+			b.dropOthers(e, "<features>", "acpi apic pae smm vmport")
 		case "devices":
+			buses := libvirtBuses(e)
 			for _, device := range e.children {
-				b.libvirtDevice(device)
+				b.libvirtDevice(device, buses)
 			}
+		default:
+			b.drop(e.line, "the settings in <%.40s>", e.name)
 		}
 	}
 	renumberBoot(b.Definition.Disks)
 	return b.finish()
+}
+
+// dropOthers reports the children of e that are not among the known names, which are separated by spaces.
+func (b *builder) dropOthers(e *element, owner, known string) {
+	names := strings.Fields(known)
+	for _, child := range e.children {
+		if !slices.Contains(names, child.name) {
+			b.dropFrom(child, owner)
+		}
+	}
+}
+
+func (b *builder) dropFrom(e *element, owner string) {
+	b.drop(e.line, "the setting <%.40s> of %s", e.name, owner)
+}
+
+// libvirtSystem reads the operating system and the clock. A clock in local time suggests Windows unless Linux is stated.
+func (b *builder) libvirtSystem(domain *element) {
+	system, clock := domain.find("metadata", "libosinfo", "os").attr("id").text, domain.find("clock")
+	offset := cmp.Or(clock.attr("offset").text, "utc")
+	local := offset == "localtime" || offset == "timezone" || clock.attr("basis").text == "localtime"
+	if strings.Contains(system, "microsoft.com/win") || guestOS(system) != api.GuestLinux && (domain.find("features", "hyperv") != nil || local) {
+		b.Definition.OS = api.GuestWindows
+	}
+	b.setClock(local)
+	if offset != "utc" && offset != "localtime" {
+		b.drop(clock.line, "the clock offset %.40q; the machine gets %s", offset, Clock(b.Definition))
+	}
+}
+
+func (b *builder) libvirtProcessor(cpu *element) {
+	if topology := cpu.find("topology"); topology != nil {
+		b.setTopology(topology.line, b.number("sockets", topology.attr("sockets"), 1), b.number("threads", topology.attr("threads"), 1))
+	} else {
+		b.setTopology(0, b.Definition.CPUs, 1) // libvirt's default
+	}
+	if cpu.find("model") != nil {
+		b.drop(cpu.line, "the processor model; the machine gets the processor of its hypervisor")
+	}
+	if numa := cpu.find("numa"); numa != nil {
+		b.dropFrom(numa, "the processors")
+	}
 }
 
 // libvirtUnit returns the bytes in a unit of memory.
@@ -87,11 +132,15 @@ func (b *builder) libvirtBoot(os *element) {
 		return
 	}
 	secure := loader.attr("secure").text == "yes"
-	withoutKeys := false // such firmware can enforce Secure Boot, but does not
+	// Firmware without keys is capable of Secure Boot, but does not enforce it.
+	withoutKeys := slices.Contains([]string{"OVMF_VARS.fd", "OVMF_VARS_4M.fd"}, path.Base(os.find("nvram").attr("template").text))
 	for _, feature := range os.find("firmware").all("feature") {
-		name, enabled := feature.attr("name").text, feature.attr("enabled").text == "yes"
-		secure = secure || name == "secure-boot" && enabled
-		withoutKeys = withoutKeys || name == "enrolled-keys" && !enabled
+		switch enabled := feature.attr("enabled").text == "yes"; feature.attr("name").text {
+		case "secure-boot":
+			secure = secure || enabled
+		case "enrolled-keys":
+			secure, withoutKeys = secure || enabled && d.Chipset == api.ChipsetQ35, !enabled
+		}
 	}
 	d.Firmware = api.FirmwareUEFI
 	if secure && !withoutKeys {
@@ -100,24 +149,12 @@ func (b *builder) libvirtBoot(os *element) {
 	b.VariablesFile = cmp.Or(os.find("nvram").text().text, os.find("nvram", "source").attr("file").text)
 }
 
-func (b *builder) libvirtDevice(e *element) {
+func (b *builder) libvirtDevice(e *element, buses map[int]api.PCIPosition) {
 	switch e.name {
 	case "disk":
 		b.libvirtDisk(e)
 	case "interface":
-		source := e.find("source")
-		if e.attr("type").text == "hostdev" {
-			b.drop(e.line, "a network adapter of the hypervisor; the machine gets an emulated one")
-		}
-		model := cmp.Or(e.find("model").attr("type").text, string(api.NICRTL8139)) // libvirt's default
-		if strings.HasPrefix(model, "virtio") {
-			model = string(api.NICVirtio)
-		}
-		network := cmp.Or(source.attr("network").text, source.attr("bridge").text, source.attr("dev").text)
-		if tag := e.find("vlan", "tag").attr("id").text; tag != "" {
-			network += "." + tag
-		}
-		b.addNIC(e.line, e.find("mac").attr("address"), model, network)
+		b.libvirtNIC(e, buses)
 	case "tpm":
 		b.dropTPM(e.line)
 	case "hostdev":
@@ -149,9 +186,11 @@ func (b *builder) libvirtDisk(e *element) {
 		b.drop(e.line, "the bus %.40q of disk %.40q; the disk is attached as %s", string(bus), device, api.BusSATA)
 		bus = api.BusSATA
 	}
+	b.dropOthers(e, fmt.Sprintf("disk %.40q", device), "driver source backingStore mirror auth target alias address boot serial wwn blockio")
 	sizes := e.find("blockio")
 	b.addDisk(e.line, Disk{
-		Bus: bus, Serial: e.find("serial").text().text, Boot: b.number("boot order", e.find("boot").attr("order"), 0),
+		Bus: bus, Serial: e.find("serial").text().text, WWN: e.find("wwn").text().text,
+		Boot:              b.number("boot order", e.find("boot").attr("order"), 0),
 		BlockSize:         b.number("logical block size", sizes.attr("logical_block_size"), 512),
 		PhysicalBlockSize: b.number("physical block size", sizes.attr("physical_block_size"), 0),
 	}, DiskSource{device, cmp.Or(source.attr("file").text, source.attr("dev").text, source.attr("name").text, source.attr("volume").text)})

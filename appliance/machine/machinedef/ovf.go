@@ -48,10 +48,12 @@ func readOVF(envelope *element) (Imported, error) {
 		switch item.find("ResourceType").text().text {
 		case ovfProcessor:
 			b.setCPUs(item.find("VirtualQuantity").text())
+			b.setCoresPerSocket(item.find("CoresPerSocket").text())
 		case ovfMemory:
 			memory = item
 		case ovfEthernet:
-			b.addForeignNIC(item.line, item.find("Address").text(), subType, item.find("Connection").text().text)
+			nic := b.addForeignNIC(item.line, item.find("Address").text(), subType, item.find("Connection").text().text)
+			nic.LinkDown = slices.Contains([]string{"false", "0"}, item.find("AutomaticAllocation").text().text)
 		case ovfDiskDrive, ovfDisk:
 			disks = append(disks, item)
 		case ovfIDE, ovfSCSI, ovfStorage, ovfGraphics:

@@ -32,6 +32,7 @@ func parseProxmox(text []byte) (Imported, error) {
 	if s["vcpus"].line == 0 && s["cores"].line != 0 {
 		d.CPUs = min(d.CPUs, 1<<15) * min(b.number("sockets", s["sockets"], 1), 1<<15)
 	}
+	b.setTopology(s["sockets"].line, b.number("sockets", s["sockets"], 1), 1)
 	if d.MemoryBytes = 512 << 20; s["memory"].line != 0 {
 		b.setMemory(value{properties(s["memory"], "current")["current"], s["memory"].line}, 1<<20)
 	}
@@ -41,10 +42,13 @@ func parseProxmox(text []byte) (Imported, error) {
 	} else if strings.HasPrefix(system, "l2") {
 		d.OS = api.GuestLinux
 	}
+	if local := s["localtime"]; local.line != 0 {
+		b.setClock(proxmoxBool(local.text))
+	}
 	b.proxmoxBoot(s)
 	b.proxmoxDisks(s)
 	for _, key := range s.matching(proxmoxNIC) {
-		b.proxmoxNIC(s[key])
+		b.proxmoxNIC(key, s[key])
 	}
 	for _, key := range s.matching(proxmoxDropped) {
 		b.drop(s[key].line, "the setting %s", key)
@@ -70,6 +74,11 @@ func properties(v value, unnamed string) map[string]string {
 	return found
 }
 
+func proxmoxBool(text string) bool {
+	on, _ := strict.Bool(text)
+	return on || text == "1"
+}
+
 func (b *builder) proxmoxBoot(s settings) {
 	d := &b.Definition
 	if arch := s["arch"]; arch.line != 0 && arch.text != "x86_64" {
@@ -87,7 +96,7 @@ func (b *builder) proxmoxBoot(s settings) {
 	}
 	store := properties(s["efidisk0"], "file")
 	d.Firmware, b.VariablesFile = api.FirmwareUEFI, store["file"]
-	if on, _ := strict.Bool(store["pre-enrolled-keys"]); !on && store["pre-enrolled-keys"] != "1" {
+	if !proxmoxBool(store["pre-enrolled-keys"]) {
 		return
 	}
 	if d.Chipset == api.ChipsetQ35 {
@@ -113,12 +122,16 @@ func (b *builder) proxmoxDisks(s settings) {
 			bus = api.BusSATA
 			b.drop(line, "the SCSI controller %.40q of disk %s; the disk is attached as %s, which needs no additional driver", controller, key, bus)
 		}
-		b.addDisk(line, Disk{Bus: bus, Boot: slices.Index(order, key) + 1, Serial: drive["serial"], BlockSize: 512}, DiskSource{key, cmp.Or(drive["file"], drive["volume"])})
+		if proxmoxBool(drive["ro"]) {
+			b.drop(line, "the setting ro of disk %s", key)
+		}
+		disk := Disk{Bus: bus, Boot: slices.Index(order, key) + 1, Serial: drive["serial"], WWN: drive["wwn"], BlockSize: 512}
+		b.addDisk(line, disk, DiskSource{key, cmp.Or(drive["file"], drive["volume"])})
 	}
 	renumberBoot(b.Definition.Disks)
 }
 
-func (b *builder) proxmoxNIC(v value) {
+func (b *builder) proxmoxNIC(key string, v value) {
 	nic := properties(v, "model")
 	model, mac := nic["model"], nic["macaddr"]
 	for item := range strings.SplitSeq(v.text, ",") {
@@ -130,5 +143,23 @@ func (b *builder) proxmoxNIC(v value) {
 	if nic["tag"] != "" {
 		network += "." + nic["tag"]
 	}
-	b.addNIC(v.line, value{mac, v.line}, model, network)
+	b.addNIC(v.line, value{mac, v.line}, model, network).LinkDown = proxmoxBool(nic["link_down"])
+	b.placeNIC(v.line, ProxmoxPosition(b.Definition.Chipset, b.number(key, value{strings.TrimPrefix(key, "net"), v.line}, 0)))
+	for _, setting := range []string{"firewall", "mtu", "rate", "trunks"} {
+		if nic[setting] != "" && nic[setting] != "0" {
+			b.drop(v.line, "the setting %s of interface %s", setting, key)
+		}
+	}
+}
+
+// ProxmoxPosition returns the position that Proxmox VE gives to the interface netN. It is zero from net6 on, where it depends on other
+// devices.
+func ProxmoxPosition(chipset api.Chipset, n int) api.PCIPosition {
+	switch {
+	case n >= 6:
+		return api.PCIPosition{}
+	case chipset == api.ChipsetQ35:
+		return api.PCIPosition{Bus: 6, Slot: 18 + n, Bridge: api.BridgePCI}
+	}
+	return api.PCIPosition{Slot: 18 + n}
 }

@@ -32,6 +32,7 @@ var (
 	nicModels = []api.NICModel{api.NICVirtio, api.NICE1000E, api.NICE1000, api.NICVMXNet3, api.NICRTL8139}
 
 	uuidPattern   = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+	wwnPattern    = regexp.MustCompile(`^[0-9a-f]{16}$`)
 	serialPattern = regexp.MustCompile(`^[A-Za-z0-9_.+-]{1,36}$`)
 )
 
@@ -83,6 +84,16 @@ func check(d Definition, bound bool) *fieldError {
 	c.require(d.UEFIVariables == "" || d.Firmware != api.FirmwareBIOS, "uefi_variables", "a machine with BIOS has no UEFI variables")
 	c.disks(d, bound)
 	c.nics(d.NICs)
+	c.require(d.Sockets >= 0 && d.Sockets <= CPUsMax, "sockets", "%d is not between 1 and %d", d.Sockets, CPUsMax)
+	c.require(d.Threads >= 0 && d.Threads <= CPUsMax, "threads", "%d is not between 1 and %d", d.Threads, CPUsMax)
+	oneOf(&c, "clock", Clock(d), []api.Clock{api.ClockUTC, api.ClockLocal})
+	c.require(len(d.Warnings) <= warningsMax, "warnings", "there are %d, and the limit is %d", len(d.Warnings), warningsMax)
+	for _, w := range d.Warnings {
+		c.text("warnings", w, warningBytesMax)
+	}
+	if c.err == nil {
+		_, c.err = busKinds(d)
+	}
 	return c.err
 }
 
@@ -104,11 +115,16 @@ func (c *checker) disks(d Definition, bound bool) {
 		c.require(disk.Boot >= 0 && disk.Boot <= DisksMax, field+"boot", "%d is not between 1 and %d", disk.Boot, DisksMax)
 		c.require(disk.Boot == 0 || !slices.ContainsFunc(earlier, func(x Disk) bool { return x.Boot == disk.Boot }), field+"boot", "position %d is used twice", disk.Boot)
 		c.require(disk.Serial == "" || serialPattern.MatchString(disk.Serial), field+"serial", "%.40q is not 1 to 36 letters, digits and _.+-", disk.Serial)
+		c.require(validWWN(disk), field+"wwn", "%.40q must have 16 hexadecimal digits, and needs the bus scsi or ide", disk.WWN)
 		c.sectorSize(field+"block_size", disk.BlockSize)
 		c.sectorSize(field+"physical_block_size", disk.PhysicalBlockSize)
 		c.require(disk.PhysicalBlockSize == 0 || disk.PhysicalBlockSize >= disk.BlockSize, field+"physical_block_size", "it is smaller than the logical sector size")
 		c.require(disk.BlockSize <= 512 || !isATA(disk.Bus), field+"block_size", "a disk on the bus %s has sectors of 512 bytes; use scsi or virtio", disk.Bus)
 	}
+}
+
+func validWWN(d Disk) bool {
+	return d.WWN == "" || wwnPattern.MatchString(d.WWN) && (d.Bus == api.BusSCSI || d.Bus == api.BusIDE)
 }
 
 func isATA(bus api.DiskBus) bool { return bus == api.BusSATA || bus == api.BusIDE }
@@ -123,6 +139,10 @@ func (c *checker) nics(nics []NIC) {
 		field := fmt.Sprintf("nics[%d].", i)
 		oneOf(c, field+"model", nic.Model, nicModels)
 		c.label(field+"network", nic.Network)
+		c.label(field+"port_group", nic.PortGroup)
+		c.require(nic.ACPIIndex >= 0 && nic.ACPIIndex <= acpiIndexMax, field+"acpi_index", "%d is not between 1 and %d", nic.ACPIIndex, acpiIndexMax)
+		c.require(nic.ACPIIndex == 0 || !slices.ContainsFunc(nics[:i], func(x NIC) bool { return x.ACPIIndex == nic.ACPIIndex }),
+			field+"acpi_index", "%d is used twice", nic.ACPIIndex)
 		if nic.MAC == "" {
 			continue
 		}
@@ -134,7 +154,9 @@ func (c *checker) nics(nics []NIC) {
 }
 
 // label checks a name that is only compared and displayed.
-func (c *checker) label(field, s string) {
-	c.require(len(s) <= labelBytesMax, field, "it has %d bytes, and the limit is %d", len(s), labelBytesMax)
+func (c *checker) label(field, s string) { c.text(field, s, labelBytesMax) }
+
+func (c *checker) text(field, s string, limit int) {
+	c.require(len(s) <= limit, field, "it has %d bytes, and the limit is %d", len(s), limit)
 	c.require(utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), field, "%q has a character that cannot be printed", s)
 }

@@ -25,6 +25,7 @@ func parseVMX(text []byte) (Imported, error) {
 	}
 	v := vmx{newBuilder(), s}
 	v.setCPUs(v.get("numvcpus"))
+	v.setCoresPerSocket(v.get("cpuid.corespersocket"))
 	v.setMemory(v.get("memsize"), 1<<20)
 	v.setUUID(v.get("uuid.bios"))
 	v.Definition.OS = guestOS(v.get("guestos").text)
@@ -44,7 +45,8 @@ func parseVMX(text []byte) (Imported, error) {
 			mac = cmp.Or(v.get(device+".address"), mac)
 		}
 		network := cmp.Or(v.get(device+".networkname").text, v.get(device+".dvs.portgroupid").text, v.get(device+".vnet").text, v.get(device+".connectiontype").text)
-		v.addForeignNIC(s[device+".present"].line, mac, cmp.Or(v.get(device+".virtualdev").text, "vlance"), network)
+		nic := v.addForeignNIC(s[device+".present"].line, mac, cmp.Or(v.get(device+".virtualdev").text, "vlance"), network)
+		nic.LinkDown = s[device+".startconnected"].line != 0 && !v.isTrue(device+".startconnected")
 	}
 	for _, device := range v.present(vmxDropped) {
 		v.drop(s[device+".present"].line, "the device %s", device)

@@ -15,10 +15,13 @@ import (
 // yamlMachine is a Definition as people write it.
 type yamlMachine struct {
 	CPUs          int          `yaml:"cpus"`
+	Sockets       int          `yaml:"sockets,omitempty"`
+	Threads       int          `yaml:"threads,omitempty"`
 	Memory        string       `yaml:"memory"`
 	Firmware      api.Firmware `yaml:"firmware"`
 	Chipset       api.Chipset  `yaml:"chipset,omitempty"`
 	OS            api.GuestOS  `yaml:"os,omitempty"`
+	Clock         api.Clock    `yaml:"clock,omitempty"`
 	UUID          string       `yaml:"uuid,omitempty"`
 	Disks         []yamlDisk   `yaml:"disks,omitempty"`
 	NICs          []yamlNIC    `yaml:"nics,omitempty"`
@@ -32,17 +35,22 @@ type yamlDisk struct {
 	Serial            string      `yaml:"serial,omitempty"`
 	BlockSize         int         `yaml:"block_size,omitempty"`
 	PhysicalBlockSize int         `yaml:"physical_block_size,omitempty"`
+	WWN               string      `yaml:"wwn,omitempty"`
 }
 
 type yamlNIC struct {
-	MAC     string       `yaml:"mac,omitempty"`
-	Model   api.NICModel `yaml:"model"`
-	Network string       `yaml:"network,omitempty"`
+	MAC       string          `yaml:"mac,omitempty"`
+	Model     api.NICModel    `yaml:"model"`
+	Network   string          `yaml:"network,omitempty"`
+	PortGroup string          `yaml:"port_group,omitempty"`
+	LinkDown  bool            `yaml:"link_down,omitempty"`
+	PCI       api.PCIPosition `yaml:"pci,omitempty,flow"`
+	ACPIIndex int             `yaml:"acpi_index,omitempty"`
 }
 
-// FormatYAML returns d in the form that Parse reads.
+// FormatYAML returns d in the form that Parse reads, without its warnings.
 func FormatYAML(d Definition) (string, error) {
-	m := yamlMachine{d.CPUs, exactSize(d.MemoryBytes), d.Firmware, d.Chipset, d.OS, d.UUID, nil, nil, d.UEFIVariables}
+	m := yamlMachine{d.CPUs, d.Sockets, d.Threads, exactSize(d.MemoryBytes), d.Firmware, d.Chipset, d.OS, d.Clock, d.UUID, nil, nil, d.UEFIVariables}
 	for _, disk := range d.Disks {
 		m.Disks = append(m.Disks, yamlDisk(disk))
 	}
@@ -88,12 +96,16 @@ func parseYAML(text []byte) (Imported, error) {
 	}
 	d := &b.Definition
 	*d = Definition{CPUs: m.CPUs, MemoryBytes: int64(memory), Firmware: lower(m.Firmware), Chipset: lower(m.Chipset), OS: lower(m.OS), UEFIVariables: m.UEFIVariables}
+	d.Sockets, d.Threads, d.Clock = m.Sockets, m.Threads, lower(m.Clock)
+	if n := max(m.Sockets, 1) * max(m.Threads, 1); n > 0 && m.CPUs%n != 0 {
+		b.fail(b.lines["cpus"], "cpus: %d is not a multiple of sockets times threads", m.CPUs)
+	}
 	b.setUUID(value{m.UUID, b.lines["uuid"]})
 	for i, disk := range m.Disks {
 		if disk.Volume == "" {
 			b.fail(b.lines[fmt.Sprintf("disks[%d]", i)], "the disk has no volume")
 		}
-		disk.Bus = cmp.Or(lower(disk.Bus), defaultBus(*d))
+		disk.Bus, disk.WWN = cmp.Or(lower(disk.Bus), defaultBus(*d)), canonicalWWN(disk.WWN)
 		d.Disks, b.Sources = append(d.Disks, Disk(disk)), append(b.Sources, DiskSource{Device: disk.Volume})
 	}
 	for _, nic := range m.NICs {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/server/freeze"
 	"github.com/weirstor/weir/appliance/protect/server/host"
@@ -86,6 +87,7 @@ func (s *source) Describe(context.Context) (protect.Machine, error) {
 		}
 	}
 	s.definition = inv.definition(s.host, s.installation, disks)
+	s.definition.Warnings = machinedef.LimitWarnings(s.host.BootWarnings())
 	m := protect.Machine{Identity: s.Identity, Warnings: inv.gaps(s.selection, disks)}
 	for i, d := range disks {
 		m.Disks = append(m.Disks, api.SourceDisk{Name: s.Disks[i].Name, Size: d.Size, BlockSize: d.BlockSize})

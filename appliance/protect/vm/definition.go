@@ -21,7 +21,7 @@ func definition(machine string, inv inventory) (*machinedef.Definition, error) {
 			return nil, err
 		}
 		def = imported.Definition
-		def.Disks = nil
+		def.Disks, def.Warnings = nil, imported.Warnings()
 		for i, d := range imported.Definition.Disks {
 			name := imported.Sources[i].Device
 			if slices.ContainsFunc(inv.Disks, func(d disk) bool { return d.Name == name }) {

@@ -94,6 +94,13 @@ func (s *Switch) handleDHCP(in *port, p packet) bool {
 	return true
 }
 
+// Leased reports whether the switch has assigned an address to a NIC of the machine.
+func (s *Switch) Leased(machine string, address netip.Addr) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.ports, func(p *port) bool { return p.Machine == machine && p.lease == address })
+}
+
 // chooseLease tries to give a NIC the address that it has in production: an expected one, or the one that it remembers. Otherwise
 // the address is from the range for network tests, 198.18.0.0/15.
 func (s *Switch) chooseLease(in *port, requested netip.Addr) netip.Addr {

@@ -179,6 +179,9 @@ func TestDHCP(t *testing.T) {
 			t.Errorf("message %d: reply of type %d for %s, want %d for %s", i, kind, got, c.wantKind, c.want)
 		}
 	}
+	if !s.Leased("web", addr("10.0.20.6")) || s.Leased("wiki", addr("10.0.20.5")) {
+		t.Error("the leases are reported wrongly")
+	}
 	if got, active := s.Addresses("db"); !active || !slices.Equal(got, []netip.Addr{addr("10.0.20.5")}) {
 		t.Errorf("db has %v, active: %v", got, active)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
+	"golang.org/x/sys/unix"
 	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/admin/api"
@@ -67,15 +68,38 @@ func availableMemory(l *libvirt.Libvirt) (bytes int64, err error) {
 	return bytes, err
 }
 
-// HasInterface reports whether the hypervisor has a network interface, such as a bridge, with the name.
-func (h *Hypervisor) HasInterface(ctx context.Context, name string) bool {
+// Interface reports whether the hypervisor has a network interface with the name, and whether that is a Linux bridge.
+func (h *Hypervisor) Interface(ctx context.Context, name string) (exists, isBridge bool) {
 	if _, err := net.InterfaceByName(name); err == nil { // libvirt's interface driver is optional, and the daemon is local
-		return true
+		return true, driverOf(name) == "bridge"
 	}
-	return h.do(ctx, func(l *libvirt.Libvirt) error {
-		_, err := l.InterfaceLookupByName(name)
-		return err
-	}) == nil
+	var found libvirtxml.Interface
+	err := h.do(ctx, func(l *libvirt.Libvirt) error {
+		link, err := l.InterfaceLookupByName(name)
+		if err != nil {
+			return err
+		}
+		text, err := l.InterfaceGetXMLDesc(link, 0)
+		if err != nil {
+			return err
+		}
+		return found.Unmarshal(text)
+	})
+	return err == nil, err == nil && found.Bridge != nil
+}
+
+// driverOf returns the driver of a local interface, or "". It does not read sysfs, which may show another network namespace.
+func driverOf(name string) string {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	info, err := unix.IoctlGetEthtoolDrvinfo(fd, name)
+	if err != nil {
+		return ""
+	}
+	return unix.ByteSliceToString(info.Driver[:])
 }
 
 // Conflict returns the name of a domain that has the name or the UUID, or "" if there is none. The UUID may be empty.

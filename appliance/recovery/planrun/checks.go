@@ -114,7 +114,7 @@ func (m *machine) attempt(ctx context.Context, c api.PlanCheck) error {
 	case api.CheckAgent:
 		return m.domain.Ping(ctx)
 	case api.CheckPort:
-		return m.checkPort(ctx, c.Argument)
+		return m.checkPort(ctx, c.Argument, c.Static)
 	case api.CheckRun:
 		return m.checkCommand(ctx, c.Argument)
 	case api.CheckHook:
@@ -125,7 +125,7 @@ func (m *machine) attempt(ctx context.Context, c api.PlanCheck) error {
 }
 
 // checkPort probes through the switch in a drill, where the address may belong to the production machine on the real network.
-func (m *machine) checkPort(ctx context.Context, address string) error {
+func (m *machine) checkPort(ctx context.Context, address string, static bool) error {
 	target, err := netip.ParseAddrPort(address)
 	if err != nil || !target.Addr().Is4() {
 		return fmt.Errorf("%q is not an IPv4 address with a port", address)
@@ -133,7 +133,14 @@ func (m *machine) checkPort(ctx context.Context, address string) error {
 	if m.kind == api.RunDrill {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
-		return m.network.Probe(ctx, m.plan.Group, target)
+		if err := m.network.Probe(ctx, m.plan.Group, target); err != nil || !m.network.Leased(m.plan.Group, target.Addr()) {
+			return err
+		}
+		if static {
+			return errors.New("the address is not static, because the guest got it from the drill's DHCP server")
+		}
+		m.warn("The guest got %s from the drill's DHCP server. After a failover, it has that address only if a DHCP server of the standby site assigns it.", target.Addr())
+		return nil
 	}
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp4", address)
 	if errors.Is(err, syscall.ECONNREFUSED) {

@@ -373,7 +373,8 @@ func TestCheck(t *testing.T) {
 	fine.Firmware = api.FirmwareUEFI
 	web.UUID, web.NICs = n.libvirt.Virsh(t, "domuuid", "old"), []api.MachineNIC{{Network: "DMZ"}, {Network: "VLAN20"}}
 	got := n.engine.Check(t.Context(), plan, map[string]api.MachineDefinition{"gw/fine": fine, "gw/db": smallMachine, "gw/web": web}).Problems
-	want := []string{"domain gw-db has the same name", "has no bridge no-such-bridge", "gw/web is connected to network VLAN20", "domain old has the same name or UUID",
+	want := []string{"lo of hypervisor kvm1 is not a Linux bridge", "domain gw-db has the same name",
+		"has no bridge no-such-bridge", "gw/web is connected to network VLAN20", "domain old has the same name or UUID",
 		"need 4.0 TiB of memory", "has no entry kvm2"}
 	if !slices.EqualFunc(got, want, strings.Contains) {
 		t.Errorf("problems\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

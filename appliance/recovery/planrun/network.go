@@ -11,11 +11,17 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/recovery/drillnet"
 )
 
 // networkOf returns the name under which a plan maps the network of a NIC.
-func networkOf(nic api.MachineNIC) string { return cmp.Or(nic.Network, "default") }
+func networkOf(nic api.MachineNIC) string { return cmp.Or(machinedef.NetworkName(nic), "default") }
+
+// bridgeOf returns the bridge to which a plan maps a NIC, or "". A port group without its own mapping has that of its network.
+func bridgeOf(nic api.MachineNIC, bridges map[string]string) string {
+	return cmp.Or(bridges[networkOf(nic)], bridges[nic.Network])
+}
 
 // Networks returns the names that a plan must map for a machine.
 func Networks(d api.MachineDefinition) (names []string) {
@@ -31,7 +37,7 @@ func (m *machine) connectToBridges(hardware *hostconfig.Machine) {
 	bridges, nics := m.journal.current().Networks, hardware.Definition.NICs
 	hardware.Definition.NICs = nil
 	for i, nic := range nics {
-		bridge := bridges[networkOf(nic)]
+		bridge := bridgeOf(nic, bridges)
 		if bridge == "" {
 			m.warn("Network interface %d was left out, because the plan has no bridge for network %s.", i+1, networkOf(nic))
 			continue
@@ -59,7 +65,7 @@ func (m *machine) connectToSwitch(ctx context.Context, hardware *hostconfig.Mach
 			return fmt.Errorf("%q is not a MAC address", nic.MAC)
 		}
 		// Networks that the plan maps to one bridge are one network.
-		port := drillnet.NIC{Machine: m.plan.Group, MAC: drillnet.MAC(mac), Network: cmp.Or(bridges[networkOf(*nic)], "unmapped "+networkOf(*nic)),
+		port := drillnet.NIC{Machine: m.plan.Group, MAC: drillnet.MAC(mac), Network: cmp.Or(bridgeOf(*nic, bridges), "unmapped "+networkOf(*nic)),
 			Tunnel: drillnet.Tunnel{Switch: tunnels[mac.String()].Remote, Machine: tunnels[mac.String()].Local}}
 		if i == 0 {
 			port.Expected = checkedAddresses(m.plan)
@@ -79,10 +85,10 @@ func generatedMAC(group string, index int) string {
 	return net.HardwareAddr(append([]byte{0x52}, sum[:5]...)).String()
 }
 
-// checkedAddresses returns the addresses in the port checks of a machine.
+// checkedAddresses returns the addresses in the port checks of a machine that the drill may offer by DHCP.
 func checkedAddresses(plan api.PlanMachine) (addresses []netip.Addr) {
 	for _, c := range plan.Checks {
-		if target, err := netip.ParseAddrPort(c.Argument); c.Kind == api.CheckPort && err == nil && target.Addr().Is4() {
+		if target, err := netip.ParseAddrPort(c.Argument); c.Kind == api.CheckPort && !c.Static && err == nil && target.Addr().Is4() {
 			addresses = append(addresses, target.Addr())
 		}
 	}

@@ -47,8 +47,28 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 				name, size(memory), size(offer.AvailableMemory))
 		}
 	}
+	c.Warnings = append(c.Warnings, definitionWarnings(groups, definitions)...)
 	c.Checked = time.Now()
 	return c.Readiness
+}
+
+// definitionWarnings lists each warning of the definitions once, with its machines. The rarest come first, because most VMs have
+// a harmless one, such as that about a CD drive.
+func definitionWarnings(groups []string, definitions map[string]api.MachineDefinition) (texts []string) {
+	machines := map[string][]string{}
+	for _, group := range groups {
+		for _, text := range definitions[group].Warnings {
+			if machines[text] == nil {
+				texts = append(texts, text)
+			}
+			machines[text] = append(machines[text], group)
+		}
+	}
+	slices.SortStableFunc(texts, func(a, b string) int { return len(machines[a]) - len(machines[b]) })
+	for i, text := range texts {
+		texts[i] = firstFew(machines[text]) + ": " + text
+	}
+	return texts
 }
 
 type readinessCheck struct {
@@ -75,11 +95,20 @@ func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hyperv
 		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
 	}
 	for _, nic := range d.NICs {
-		switch bridge := c.bridges[networkOf(nic)]; {
-		case bridge == "":
+		bridge := bridgeOf(nic, c.bridges)
+		if bridge == "" {
 			c.problem("%s is connected to network %s. Map that network to a bridge under networks in the plan.", group, networkOf(nic))
-		case !h.HasInterface(ctx, bridge):
+			continue
+		}
+		switch exists, isBridge := h.Interface(ctx, bridge); {
+		case !exists:
 			c.problem("Hypervisor %s has no bridge %s.", h.name, bridge)
+		case !isBridge:
+			c.problem("Interface %s of hypervisor %s is not a Linux bridge, so no machine can be connected to it.", bridge, h.name)
+		}
+		if c.bridges[networkOf(nic)] == "" {
+			c.Warnings = appendNew(c.Warnings, fmt.Sprintf("Port group %s shares bridge %s with the rest of its network. To separate them, map it under networks in the plan.",
+				networkOf(nic), bridge))
 		}
 	}
 	if existing, err := h.Conflict(ctx, domain, d.UUID); err != nil {

@@ -104,7 +104,7 @@ func TestDrillDoesNotProbeTheRealNetwork(t *testing.T) {
 	defer production.Close()
 	for _, kind := range []string{api.RunDrill, api.RunFailover} {
 		m := machine{execution: &execution{kind: kind}}
-		if err := m.checkPort(t.Context(), production.Addr().String()); (err != nil) != (kind == api.RunDrill) {
+		if err := m.checkPort(t.Context(), production.Addr().String(), false); (err != nil) != (kind == api.RunDrill) {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}

@@ -24,8 +24,11 @@ func parseCheck(text string, hooks []string) (api.PlanCheck, error) {
 			return c, fmt.Errorf("check %q: agent takes no argument; write several checks as a list, such as [agent, \"run true\"]", text)
 		}
 	case api.CheckPort:
+		if words := strings.Fields(c.Argument); len(words) == 2 && strings.EqualFold(words[1], "static") {
+			c.Argument, c.Static = words[0], true
+		}
 		if a, err := netip.ParseAddrPort(c.Argument); err != nil || !a.Addr().Is4() || !a.Addr().IsGlobalUnicast() || a.Port() == 0 {
-			return c, fmt.Errorf("check %q: want the machine's IPv4 address and a TCP port, such as port 10.0.0.5:443", text)
+			return c, fmt.Errorf("check %q: want the machine's IPv4 address and a TCP port, such as port 10.0.0.5:443; the word static may follow", text)
 		}
 	case api.CheckRun:
 		if c.Argument == "" {

@@ -49,6 +49,9 @@ func (h Host) BootWarnings() []string {
 	if strings.Contains(h.settings("/etc/crypttab"), "tpm2-device") || h.has("/usr/bin/clevis-decrypt-tpm2") {
 		warn("An encrypted volume may be unlocked by the TPM, which is not copied. Make sure that you have its passphrase or recovery key.")
 	}
+	if h.has("/etc/lvm/devices/system.devices") {
+		warn("/etc/lvm/devices/system.devices identifies the disks of LVM by their hardware. If the copy finds no volume groups, remove that file in the copy.")
+	}
 	if h.has("/etc/cloud/cloud.cfg") && !h.has("/etc/cloud/cloud-init.disabled") {
 		warn("cloud-init may treat the copy as a new instance, and replace its network settings and SSH host keys. To prevent that, run:\n" +
 			"  touch /etc/cloud/cloud-init.disabled")

@@ -87,7 +87,8 @@ func (o *machineOptions) run(c *cobra.Command, d *client.Client, args []string) 
 	if err != nil {
 		return out, err
 	}
-	if out.Dropped = im.Dropped; im.VariablesFile != "" && def.UEFIVariables == "" {
+	def.Warnings, out.Dropped = im.Warnings(), im.Dropped
+	if im.VariablesFile != "" && def.UEFIVariables == "" {
 		out.Dropped = append(out.Dropped, fmt.Sprintf("the UEFI variables in %q; to keep them, import that file as a volume and add --disk nvram=VOLUME", im.VariablesFile))
 	}
 	if o.dryRun {
@@ -144,6 +145,9 @@ func (o *machineOptions) show(w io.Writer, m machineResult) error {
 		return err
 	}
 	comments := slices.Clone(m.Notes)
+	if o.from == "" {
+		comments = append(comments, m.Definition.Warnings...)
+	}
 	for _, dropped := range m.Dropped {
 		comments = append(comments, "dropped: "+dropped)
 	}

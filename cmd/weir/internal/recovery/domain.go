@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -78,7 +80,7 @@ func domainCommand(r *cli.Remote) *cobra.Command {
 	f.StringArrayVar(&o.networks, "network", nil, "`[NETWORK=]NAME`: like --bridge, for a network that libvirt manages")
 	f.BoolVar(&o.qemu, "qemu", false, "print a QEMU command line instead of XML")
 	f.BoolVar(&o.proxmox, "proxmox", false, "print the qm commands for Proxmox VE instead of XML")
-	f.StringVar(&o.storage, "storage", "local-lvm", "with --proxmox: the `STORAGE` for the UEFI variables")
+	f.StringVar(&o.storage, "storage", "local-lvm", "with --proxmox: the `STORAGE` to which disk files and the UEFI variables are copied")
 	f.BoolVar(&o.emulated, "no-kvm", false, "emulate the processor, for a hypervisor without KVM")
 	f.StringVar(&o.clone, "clone", "", "use the volumes of this `CLONE` instead of the disks of a migration")
 	f.StringVar(&o.failover, "failover", "", "on a node: use the disks of `GATEWAY/GROUP`, which was failed over")
@@ -112,6 +114,9 @@ func (o *domainOptions) describe(c *cobra.Command, to destination) (out machineT
 	case o.proxmox:
 		out.Proxmox, err = m.ProxmoxCommands(o.storage)
 		out.Notes = append(out.Notes, "these commands have not been tested on a real Proxmox VE; review them before you run them")
+		if _, kept := m.ProxmoxNumbers(); !kept {
+			out.Notes = append(out.Notes, "Proxmox VE puts the interfaces at other PCI positions, so Linux may give them other names")
+		}
 	default:
 		out.XML, err = m.DomainXML()
 	}
@@ -131,7 +136,7 @@ func (o *domainOptions) connect(nics []api.MachineNIC) (networks []hostconfig.Ne
 		switch {
 		case twice || target == "":
 			return nil, nil, fmt.Errorf("%w: %q: want [NETWORK=]NAME, once for each network", exit.ErrUsage, flag)
-		case source != "" && !slices.ContainsFunc(nics, func(n api.MachineNIC) bool { return n.Network == source }):
+		case source != "" && !slices.ContainsFunc(nics, func(n api.MachineNIC) bool { return n.Network == source || machinedef.NetworkName(n) == source }):
 			return nil, nil, fmt.Errorf("%w: the machine has no interface on the network %q", exit.ErrUsage, source)
 		case i < len(o.bridges):
 			mapped[source] = hostconfig.Network{Bridge: target}
@@ -140,21 +145,20 @@ func (o *domainOptions) connect(nics []api.MachineNIC) (networks []hostconfig.Ne
 		}
 	}
 	for i, nic := range nics {
-		n, ok := mapped[nic.Network]
-		if !ok {
-			n, ok = mapped[""]
-		}
+		name := machinedef.NetworkName(nic)
+		n := cmp.Or(mapped[name], mapped[nic.Network], mapped[""])
+		ok := n != hostconfig.Network{}
 		if !ok {
 			if n.Libvirt = "default"; o.proxmox {
 				n = hostconfig.Network{Bridge: "vmbr0"}
 			}
 			n.Unplugged = o.clone != "" && nic.MAC != ""
 		}
-		switch flag := "--bridge " + shell.Word(strings.TrimPrefix(nic.Network+"=BRIDGE", "=")); {
+		switch flag := "--bridge " + shell.Word(strings.TrimPrefix(name+"=BRIDGE", "=")); {
 		case n.Unplugged:
 			notes = append(notes, fmt.Sprintf("interface %d has the MAC address of the original, and is disconnected; to connect it, add %s", i+1, flag))
-		case !ok && nic.Network != "" && nic.Network != n.Libvirt+n.Bridge:
-			notes = append(notes, fmt.Sprintf("interface %d was on the network %q, and is connected to %s; to change that, add %s", i+1, nic.Network, n.Libvirt+n.Bridge, flag))
+		case !ok && name != "" && name != n.Libvirt+n.Bridge:
+			notes = append(notes, fmt.Sprintf("interface %d was on the network %q, and is connected to %s; to change that, add %s", i+1, name, n.Libvirt+n.Bridge, flag))
 		}
 		networks = append(networks, n)
 	}

@@ -61,6 +61,9 @@ func Protection(p *output.Printer, m api.Protection) {
 	for _, w := range m.Warnings {
 		p.Line("warning\t%s", w)
 	}
+	for _, w := range m.CopyWarnings {
+		p.Line("note\t%s", w)
+	}
 	if m.Leftovers {
 		p.Line("warning\t%s", LeftoversText)
 	}
