@@ -5,7 +5,7 @@ sed -n 's/^\(NoNewPrivs\|Seccomp\|CapBnd\|Uid\):[[:space:]]*\([^[:space:]]*\).*/
 for unit in weir-up weir-gateway weir-provider; do
 	echo "security.$unit=$(systemd-analyze security --no-pager $unit.service 2>/dev/null | sed -n 's/.*Overall exposure level for [^:]*: \([0-9.]*\) .*/\1/p')"
 done
-grep -v '^#' /usr/lib/sysctl.d/60-weir.conf | while IFS='= ' read -r name value; do
+grep -hv '^#' /usr/lib/sysctl.d/6?-weir*.conf | while IFS='= ' read -r name value; do
 	echo "sysctl.$name=$(tr '\t' ' ' <"/proc/sys/$(echo "$name" | tr . /)")"
 	echo "wanted.$name=$value"
 done
