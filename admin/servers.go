@@ -111,7 +111,8 @@ func (e Endpoint) keyFingerprint() (string, error) {
 	return "", errors.New("the admin port's certificate cannot be read")
 }
 
-// StartProtection lets a server change its interval, but not undo a stop, a cutover or a failover.
+// StartProtection lets a server shorten its interval, but not undo a stop, a cutover or a failover. The interval also sets the RPO, so
+// a longer one would let an intruder on the server suppress the alert about missing recovery points.
 func (s servers) StartProtection(ctx context.Context, machine string, in api.ProtectionStart) (api.Protection, error) {
 	p, err := s.Protection(machine)
 	fresh := errors.Is(err, api.ErrNotFound) || err == nil && p.Ended()
@@ -119,6 +120,9 @@ func (s servers) StartProtection(ctx context.Context, machine string, in api.Pro
 	case protector && (fresh || in.Kind != api.SourceServer):
 		return api.Protection{}, api.Advise(fmt.Errorf("%w: the token of server %s cannot start a new protection", api.ErrForbidden, machine),
 			"to get a new command, run this at the gateway: weir protect enroll %s", shell.Word(machine))
+	case protector && in.Every > p.Every:
+		return api.Protection{}, api.Advise(fmt.Errorf("%w: the token of server %s cannot lengthen its interval of %s", api.ErrForbidden, machine, api.Age(p.Every)),
+			"to get a new command, run this at the gateway: weir protect enroll %s --every %gs", shell.Word(machine), in.Every)
 	case fresh: // a token from an earlier protection must not be valid for this one, which may be that of another machine
 		if err := s.gate.DeleteProtectorToken(machine); err != nil {
 			return api.Protection{}, err

@@ -169,6 +169,11 @@ func TestLifeOfAServerToken(t *testing.T) {
 	if p, err := start(agent); err != nil || p.Every != 5 {
 		t.Errorf("the agent's installation: %v, every %v s, want the 5 s of the enrollment", err, p.Every)
 	}
+	for every, want := range map[float64]error{4: nil, 6: api.ErrForbidden} {
+		_, err := client.Do(ctx, agent, calls.StartProtection, calls.StartProtectionIn{OfMachine: db,
+			Body: api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceServer, Every: every}}})
+		expect(fmt.Sprint("the agent sets an interval of ", every), err, want)
+	}
 	entries, err := s.audit.page(audit.Filter{}, 100)
 	if text, _ := json.Marshal(entries); err != nil || !bytes.Contains(text, []byte(e.Fingerprint)) || bytes.Contains(text, []byte(e.Secret)) {
 		t.Errorf("the audit log lacks the enrollment, or has its secret: %s, %v", text, err)
