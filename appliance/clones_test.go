@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -200,6 +201,26 @@ func cloneAtProvider(t *testing.T, p *System, end string) {
 	}
 	_ = attached.Close()
 	if err := p.clones.DeleteClone(t.Context(), "c", true); err != nil {
+		t.Error(err)
+	}
+
+	// Once its file is unlinked, a filled clone has the only copy of what was written.
+	place := filepath.Join(t.TempDir(), "v.img")
+	_, err := p.clones.CreateClone(t.Context(), api.CloneCreate{Group: api.DefaultGroup, Point: end, Name: "d", Writable: true, Places: map[string]string{"v": place}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	put(t, p, "v@d", want, 4096)
+	_, err = p.clones.FillClone(t.Context(), "d", func(api.Progress) {})
+	if err := errors.Join(err, os.Remove(place)); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the writer has detached", func() bool {
+		err = p.clones.DeleteClone(t.Context(), "d", false)
+		return err == nil || !strings.Contains(err.Error(), "is attached")
+	})
+	refusedWith(t, err, "was moved or removed")
+	if err := p.clones.DeleteClone(t.Context(), "d", true); err != nil {
 		t.Error(err)
 	}
 }
