@@ -13,6 +13,7 @@ type Access struct {
 	ReadOnly   bool          `json:"read_only" doc:"nobody may write"`
 	Sharing    bool          `json:"sharing" doc:"several clients may write at a time"`
 	Revision   uint64        `json:"revision" doc:"increases with each change; in a request, it must be the current revision or 0"`
+	LocalOnly  bool          `json:"local_only,omitempty" doc:"the copy of a protected machine has no rules, so other computers are refused; ignored in a request"`
 }
 
 // AccessEntry allows one name.

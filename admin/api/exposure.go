@@ -11,7 +11,7 @@ import (
 // Exposure returns a warning and advice if other machines can attach a volume without authentication. Otherwise both are empty.
 func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	open := at.OpenToOthers()
-	if len(open) == 0 || len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) > 0 {
+	if len(open) == 0 || a.LocalOnly || len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) > 0 {
 		return "", ""
 	}
 	may := "read and write"

@@ -30,7 +30,7 @@ func accessOf(ctx context.Context, v *visit, volume string) accessView {
 	out := accessView{ReadOnly: a.ReadOnly, Sharing: a.Sharing, Rules: rulesOf(a)}
 	out.Open = len(out.Rules) == 0
 	out.Exposed, out.Restrict = api.Exposure(volume, a, v.status.Addresses)
-	if out.Open || len(a.Hosts) > 0 {
+	if out.Open || a.LocalOnly || len(a.Hosts) > 0 {
 		return out
 	}
 	if len(a.TLS) == 0 {
@@ -49,6 +49,9 @@ func rulesOf(a api.Access) (out []string) {
 			name += ", to read"
 		}
 		out = append(out, fmt.Sprintf("%s %s", kind, name))
+	}
+	if a.LocalOnly {
+		add("clients", "on this computer", false)
 	}
 	for _, e := range a.Hosts {
 		add("host", e.Name, e.ReadOnly)

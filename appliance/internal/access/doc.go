@@ -2,7 +2,8 @@
 //
 // # Rules
 //
-// A volume without rules is open to every client that reaches a frontend. There are four kinds of rules. A client must
+// A volume without rules is open to every client that reaches a frontend, unless Table.CloseByDefault was called.
+// There are four kinds of rules. A client must
 // satisfy each kind that is set and that its frontend can check:
 //
 //	hosts       addresses and networks; both frontends. "unix" stands for the local Unix sockets

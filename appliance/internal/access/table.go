@@ -44,6 +44,8 @@ type Table struct {
 		sessions map[uint64]*Session
 		last     uint64
 		changed  chan struct{} // closed and replaced when a session ends or rules change
+
+		closedByDefault map[ident.UUID]bool
 	}
 }
 
@@ -89,7 +91,7 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 		return nil, err
 	}
 	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
-	t.mu.records = records
+	t.mu.records, t.mu.closedByDefault = records, make(map[ident.UUID]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)
 	t.mu.changed = make(chan struct{})
@@ -121,6 +123,10 @@ func (t *Table) Check(volume ident.UUID, name string, c Client) (readOnly bool, 
 func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, error) {
 	if why := t.mu.closed[volume]; why != "" {
 		return false, refuse("volume %s %s", name, why)
+	}
+	if t.localOnlyLocked(volume) && !c.isLocal() {
+		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers; to grant access, run: weir volume access set %s --host %s",
+			base(name), shell.Word(base(name)), c.Addr.Unmap())
 	}
 	r := t.rulesLocked(volume)
 	return r.check(base(name), c)

@@ -30,7 +30,7 @@ func (s *Servers) Access(_ context.Context, volume string) (api.Access, error) {
 	if err != nil {
 		return api.Access{}, err
 	}
-	return describeAccess(s.admission.table.Rules(id)), nil
+	return s.describeRules(id, s.admission.table.Rules(id)), nil
 }
 
 // SetAccess implements admin.Access.
@@ -56,7 +56,13 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 			g.AccessSender.Sync(ctx)
 		}
 	}
-	return describeAccess(r), nil
+	return s.describeRules(id, r), nil
+}
+
+func (s *Servers) describeRules(volume ident.UUID, r access.Rules) api.Access {
+	a := describeAccess(r)
+	a.LocalOnly = s.admission.table.LocalOnly(volume)
+	return a
 }
 
 // ruleOwner finds the ID and name under which a volume's rules are stored. A deleted volume keeps its rules, because its points may

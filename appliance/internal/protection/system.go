@@ -80,7 +80,13 @@ func Resume(g *group.Group) error {
 	m := newMachine(g.Name, g.Path, home{g.Home.Dir(), g.Proc.Files, g.Home.ReportRepair}, groupSystem{g}, g.Proc.Log)
 	g.Attach("protection", m)
 	g.Gate.Watch(m.unfinished)
-	return m.resume()
+	if err := m.resume(); err != nil || m.stored.Load() == nil {
+		return err
+	}
+	for _, v := range g.Record.Get().Volumes { // deleted volumes still have points
+		g.Shared.Access.CloseByDefault(v.ID)
+	}
+	return nil
 }
 
 // Watch starts the background work of a group that has started.
@@ -115,6 +121,7 @@ func (g groupSystem) Reserve(ctx context.Context, volume ident.UUID) error {
 	if p := g.Shared.Access.Reserve(ctx, volume, reservedFor); p != nil {
 		return api.Advise(fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, p.Name, p.Client, p.ID), "detach it there first")
 	}
+	g.Shared.Access.CloseByDefault(volume)
 	return nil
 }
 

@@ -179,7 +179,9 @@ func showAccess(p *output.Printer, a api.Access) {
 			p.Row(kind, e.Name, permissionText(e.ReadOnly || a.ReadOnly))
 		}
 	}
-	if len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) == 0 {
+	if a.LocalOnly {
+		p.Row("clients", "on this computer", permissionText(a.ReadOnly))
+	} else if len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) == 0 {
 		p.Row("everybody", "-", permissionText(a.ReadOnly))
 	}
 	entries("host", a.Hosts)

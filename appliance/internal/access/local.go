@@ -1,0 +1,25 @@
+package access
+
+import "github.com/weirstor/weir/intercept/ident"
+
+// CloseByDefault makes a volume, with its points and clones, refuse the clients of other computers for as long as it has no rules.
+// The setting is not stored, so the caller must repeat it after Open.
+func (t *Table) CloseByDefault(volume ident.UUID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.closedByDefault[volume] = true
+}
+
+// LocalOnly reports whether CloseByDefault is in effect for a volume.
+func (t *Table) LocalOnly(volume ident.UUID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.localOnlyLocked(volume)
+}
+
+func (t *Table) localOnlyLocked(volume ident.UUID) bool {
+	r := t.rulesLocked(volume)
+	return t.mu.closedByDefault[volume] && r.open()
+}
+
+func (c Client) isLocal() bool { return c.Process > 0 || c.Addr.IsLoopback() }
