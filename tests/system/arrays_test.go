@@ -77,14 +77,12 @@ func TestArrayMembers(t *testing.T) {
 		files := map[string]*origin.File{}
 		tree.SplitByOrigin(0, arrayBytes, func(o origin.Origin, _, _ int64) {
 			if o.File != nil {
-				files[o.File.Path()] = o.File
+				_, name, _ := strings.Cut(o.File.Path(), "/folder/") // the path may begin with the member or its mount point
+				files["/folder/"+name] = o.File
 			}
 		})
 		for k := 1; k <= 3; k++ {
 			name, want := fmt.Sprintf("/folder/file%d", k), int64(len(fmt.Sprintf("file %d on %s\n", k, version)))
-			if strings.HasPrefix(tree.FileSystem(), "md: ") {
-				name = fmt.Sprintf("md member %d:%s", i%2, name)
-			}
 			if f := files[name]; f == nil || f.Size != want {
 				t.Errorf("version %s, member %d, %q: %s is %+v", version, i%2, tree.FileSystem(), name, f)
 			}

@@ -65,6 +65,7 @@ func TestBucket(t *testing.T) {
 	}
 	weir(t, ctx, c.gateway, "snapshot", "create", volume+"@kept")
 	c.waitInBucket(t, ctx)
+	testenv.Progress(t, "the snapshot is in the bucket")
 	for _, name := range c.names { // restart to empty the memory caches
 		c.again(t, ctx, name)
 	}

@@ -73,6 +73,7 @@ func (s *drillSites) buildGuest(t *testing.T, name string, disk guest.Disk) stri
 	if err := disk.Build(s.ctx, filepath.Join(root, "build", "guest"), path); err != nil {
 		t.Fatal(err)
 	}
+	testenv.Progress(t, "built the disk of %s", name)
 	return path
 }
 
