@@ -126,6 +126,7 @@ func imageOf(t *testing.T, ctx context.Context, recipe guest.Recipe) *guest.Imag
 	if err != nil {
 		t.Fatal(err)
 	}
+	testenv.Progress(t, "the guest's image is ready") // in a new checkout, it was downloaded and built
 	return image
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"image"
 	"image/png"
-	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -16,7 +15,10 @@ func TestNumberOfPlansIsLimited(t *testing.T) {
 	scenario(t, "one too many", func(s *fakeSite) {
 		add := func(n int) error {
 			name := fmt.Sprint("plan", n)
-			return s.set(name, strings.Replace(shopFile, "shop", name, 1))
+			return s.set(name, fmt.Sprintf("name: %s\non: kvm1\nsteps: [[{group: gw/%[1]s}]]\n", name))
+		}
+		for n := range plansMax {
+			s.addGroup(fmt.Sprint("plan", n+1))
 		}
 		for n := 1; n < plansMax; n++ {
 			s.must(add(n))
