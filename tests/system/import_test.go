@@ -146,7 +146,7 @@ func TestImportIsCutOff(t *testing.T) {
 	var slow *cutter
 	// Debian 12's nbdkit can crash when a client disconnects with many requests in flight, so each attempt starts a new one.
 	begin := func() string {
-		slow = newCutter(t, nbdkit(t, "--filter=delay", "file", sample, "delay-read=200ms"), 0, rng)
+		slow = newCutter(t, nbdkit(t, "--filter=delay", "file", sample, "delay-read=2"), 0, rng)
 		id := strings.TrimSpace(weir(t, ctx, d, "volume", "import", "v", "nbd://"+slow.addr(), "--background"))
 		testenv.Eventually(t, "something is copied", func() error {
 			j, err := d.Client.Job(ctx, id)
