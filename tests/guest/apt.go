@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// aptOptions select the package lists that apt uses. Without any, it uses those of this machine.
+// aptOptions select the package lists that apt uses.
 type aptOptions []string
 
 func (apt aptOptions) run(ctx context.Context, dir, program string, args ...string) (string, error) {
@@ -18,9 +18,11 @@ func (apt aptOptions) run(ctx context.Context, dir, program string, args ...stri
 
 // openAPT downloads the package lists of a Debian release into a temporary directory, from the archive that this machine uses for
 // its own release. An empty release selects the machine's own lists.
-func openAPT(ctx context.Context, release string) (apt aptOptions, closeAPT func(), err error) {
+func openAPT(ctx context.Context, release, cache string) (apt aptOptions, closeAPT func(), err error) {
 	if release == "" {
-		return nil, func() {}, nil
+		// Container images turn apt's cache off, and every call then parses all lists again for several seconds.
+		file, err := filepath.Abs(filepath.Join(cache, "pkgcache.bin"))
+		return aptOptions{"-o", "Dir::Cache::pkgcache=" + file}, func() {}, err
 	}
 	archive, err := run(ctx, "", "sh", "-c", `. /etc/os-release; apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' `+
 		`'Created-By: Packages' 'Component: main' | sed -n "s/^$VERSION_CODENAME //p" | head -n 1`)
@@ -33,7 +35,7 @@ func openAPT(ctx context.Context, release string) (apt aptOptions, closeAPT func
 	}
 	closeAPT = func() { _ = os.RemoveAll(dir) }
 	for _, option := range []string{"Dir::State=" + dir, "Dir::State::status=/dev/null", "Dir::Cache=" + dir, "Dir::Etc::sourcelist=" + dir + "/sources.list",
-		"Dir::Etc::sourceparts=/dev/null", "APT::Sandbox::User=root", "Debug::NoLocking=1", "Acquire::Languages=none"} {
+		"Dir::Etc::sourceparts=/dev/null", "APT::Sandbox::User=root", "Debug::NoLocking=1", "Acquire::Languages=none", "Dir::Cache::pkgcache=pkgcache.bin"} {
 		apt = append(apt, "-o", option)
 	}
 	source := fmt.Sprintf("deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] %s %s main\n", archive, release)

@@ -49,7 +49,7 @@ func Prepare(ctx context.Context, cache string) (*Image, error) { return Default
 // Prepare returns the image for the locally installed package versions, and builds it in the directory cache if it is not
 // there yet. A file lock serializes processes that prepare the same image.
 func (r Recipe) Prepare(ctx context.Context, cache string) (*Image, error) {
-	apt, closeAPT, err := openAPT(ctx, r.Release)
+	apt, closeAPT, err := openAPT(ctx, r.Release, cache)
 	if err != nil {
 		return nil, err
 	}
