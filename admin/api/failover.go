@@ -28,6 +28,7 @@ type Failover struct {
 	Age     float64 `json:"age_seconds" doc:"age of that point"`
 
 	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage"`
+	Suspect    bool   `json:"suspect,omitempty" doc:"a later comparison found that the point may differ from the protected machine"`
 
 	Disks   []Disk   `json:"disks" doc:"the disks from which the machines start, one for each volume"`
 	Lacking []string `json:"lacking,omitempty" doc:"volumes without a disk that can be used"`

@@ -47,7 +47,7 @@ type Protection struct {
 	Reason   string  `json:"reason,omitempty" doc:"why there is no newer recovery point"`
 	Overdue  bool    `json:"overdue" doc:"the newest recovery point is older than the group's RPO allows"`
 	Point    *Point  `json:"point,omitempty" doc:"the newest recovery point; absent until the provider has the first copy"`
-	PointAge float64 `json:"point_age_seconds,omitempty" doc:"time since the moment that the newest recovery point shows"`
+	PointAge float64 `json:"point_age_seconds,omitempty" doc:"time since the moment that the newest recovery point shows; for a machine that is shut off, since its disks were last found unchanged"`
 
 	Started  time.Time `json:"started"`
 	Reported time.Time `json:"reported,omitzero" doc:"the protector's latest report since the gateway started"`

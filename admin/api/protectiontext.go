@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -32,6 +33,9 @@ func (p Protection) StateText() string {
 func (p Protection) PointText() string {
 	if p.Point == nil {
 		return "none yet"
+	}
+	if p.State == ProtectionShutOff && !p.Overdue {
+		return "as shut off"
 	}
 	return Age(p.PointAge) + " old"
 }
@@ -68,3 +72,11 @@ func (s SuspectPoints) Text() string {
 	}
 	return fmt.Sprintf("at %s, disk %s differed from its copy at offset %d, so %s may be wrong", s.Found.UTC().Format(time.RFC3339), s.Disk, s.Off, points)
 }
+
+// IsSuspect reports whether the recovery point with this time is in one of the spans.
+func IsSuspect(spans []SuspectPoints, point time.Time) bool {
+	return slices.ContainsFunc(spans, func(s SuspectPoints) bool { return !point.Before(s.After) && point.Before(s.Found) })
+}
+
+// SuspectText warns of starting a machine from a suspect point.
+const SuspectText = "this recovery point may be wrong, because a later comparison with the machine found an untracked change; check the data, or choose another point"

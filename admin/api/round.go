@@ -92,6 +92,7 @@ type RoundSeal struct {
 	Machine *MachineDefinition `json:"machine,omitempty" doc:"at that moment; absent: unchanged"`
 	Checked *RoundChecked      `json:"checked,omitempty" doc:"absent: nothing was checked"`
 	ShutOff bool               `json:"shut_off,omitempty" doc:"the machine is off"`
+	Doubt   string             `json:"doubt,omitempty" doc:"why the machine may have newer data elsewhere; the round then serves no snapshot and no cutover"`
 }
 
 // RoundAbort is the request to end a round without a recovery point.

@@ -15,7 +15,7 @@ type Snapshot struct {
 	Volumes   []SnapshotVolume `json:"volumes"`
 	Lost      bool             `json:"lost,omitempty" doc:"no provider node could store the point, so it cannot be read"`
 	Damaged   bool             `json:"damaged,omitempty" doc:"a scrub found blocks of the point that it could not repair; the others can be read"`
-	Suspect   bool             `json:"suspect,omitempty" doc:"the point may differ from the protected machine; only its gateway knows this"`
+	Suspect   bool             `json:"suspect,omitempty" doc:"the point may differ from the protected machine"`
 
 	LockedUntil time.Time `json:"locked_until,omitzero" doc:"approximate time until which the point cannot be deleted; absent: it is not locked"`
 	GroupID     string    `json:"group_id,omitempty"`

@@ -43,7 +43,7 @@ func (d *Disk) Check(ctx context.Context, src io.ReaderAt, limit int64, untracke
 	}
 	for off := r.Off; off < r.End(); off += api.RoundHashesMax {
 		window := target.Range{Off: off, Len: min(api.RoundHashesMax, r.End()-off)}
-		differing, err := d.differing(ctx, src, window)
+		differing, err := d.differing(ctx, src, window, d.Lost)
 		if err == nil && len(differing) > 0 && untracked != nil {
 			differing, err = untracked(ctx, differing)
 		}
@@ -63,17 +63,24 @@ func (d *Disk) Check(ctx context.Context, src io.ReaderAt, limit int64, untracke
 	return nil
 }
 
+// Matches reports whether the copy equals src in a range of whole chunks. Unlike Check, it does not blame the copy for a difference.
+func (d *Disk) Matches(ctx context.Context, src io.ReaderAt, r target.Range) (bool, error) {
+	d.round.Expect(r.Len)
+	differing, err := d.differing(ctx, src, r, nil)
+	return len(differing) == 0, err
+}
+
 // reportedMax limits the chunks in a DifferenceError.
 const reportedMax = 256
 
-// differing returns the chunks of r that differ between src and the copy, and that the gateway has not listed as lost.
-func (d *Disk) differing(ctx context.Context, src io.ReaderAt, r target.Range) (list []target.Range, err error) {
+// differing returns the chunks of r that differ between src and the copy, except for those in ignored.
+func (d *Disk) differing(ctx context.Context, src io.ReaderAt, r target.Range, ignored []target.Range) (list []target.Range, err error) {
 	at := d.name
 	at.Check = true
 	var mu sync.Mutex
 	err = d.scan(ctx, src, r, at, func(_ context.Context, p []byte, off int64, have []uint64) error {
 		for chunk := range slices.Chunk(p, ChunkBytes) {
-			if ChunkHash(chunk) != have[0] && !slices.ContainsFunc(d.Lost, func(l target.Range) bool { return l.Off <= off && off < l.End() }) {
+			if ChunkHash(chunk) != have[0] && !slices.ContainsFunc(ignored, func(l target.Range) bool { return l.Off <= off && off < l.End() }) {
 				mu.Lock()
 				list = append(list, target.Range{Off: off, Len: int64(len(chunk))})
 				mu.Unlock()

@@ -226,7 +226,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		r.progress(&last)
 		seal := api.RoundSeal{Application: result.Application, Compare: last.Compare, Machine: result.Definition}
 		if r.hasChecks {
-			seal.Checked, seal.ShutOff = r.checked(), result.ShutOff
+			seal.Checked, seal.ShutOff, seal.Doubt = r.checked(), result.ShutOff, result.Doubt
 		}
 		if seal.Machine != nil && orders.Protocol < api.RoundProtocol { // such a gateway refuses the field
 			seal.Machine = new(*seal.Machine)

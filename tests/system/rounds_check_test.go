@@ -20,19 +20,30 @@ import (
 func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s, m := startRoundSite(t, ctx), newSimulatedMachine("first", 2<<20)
+	m.definition = &api.MachineDefinition{CPUs: 1, MemoryBytes: 1 << 30, Firmware: api.FirmwareBIOS}
 	s.protect(m, false)
 	s.awaitStandby()
 	m.locked(func() { m.disks["a"].content[1<<20]++ })
 	s.refused("disk a differed from its copy at offset 1048576", "verify", "--group", "web")
 	wants(t, s.weir("snapshot", "list", "web-a"), "(suspect)")
+	points, err := s.node.Client.Snapshots(ctx, "web")
+	s.must(err)
+	suspect := slices.IndexFunc(points, func(p api.Snapshot) bool { return p.Suspect })
+	if suspect <= 0 {
+		t.Fatalf("the node must mark earlier points, but not the newest one: %+v", points)
+	}
+	wants(t, weir(t, ctx, s.node, "group", "machine", "gw1/web", "--point", fmt.Sprint(points[suspect].Point.End), "--json"), api.SuspectText)
 	wants(t, s.weir("protect", "show", "web"), "every block since", "weir verify --group web")
 	wants(t, s.weir("verify", "--group", "web"), "machine web equals its copy")
 
 	s.weir("protect", "pause", "web", "--for", "1h")
 	s.refused("weir protect resume web", "snapshot", "create", "web-a@paused")
+	wants(t, s.weir("verify", "--group", "web"), "NOT COMPARED", "paused")
+	s.weir("volume", "access", "set", "web-b", "--host", "127.7.7.7")
 	m.locked(func() { m.disks["b"].content = m.disks["b"].content[:1<<20] })
 	s.weir("protect", "resume", "web")
 	s.awaitNewPoint("a disk has shrunk")
+	wants(t, s.weir("volume", "access", "show", "web-b"), "127.7.7.7")
 	s.checkPoints()
 	p := s.await("the smaller disk has a standby disk", func(p api.Protection) bool { return p.StandbyState == api.StandbyDisksReady })
 

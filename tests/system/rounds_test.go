@@ -342,8 +342,8 @@ func checkDiskChanges(s *roundSite, m *simulatedMachine) {
 	s.await("the warning ends", func(p api.Protection) bool { return len(p.Warnings) == 0 })
 }
 
-// A disk that disappears after a round has written to its volume keeps further rounds from being sealed, also across a restart, until
-// it is back or its volume is deleted. Otherwise a recovery point would contain half of that round.
+// If a disk disappears after an interrupted round has written to its volume, the volume returns to its sealed content, also across a
+// restart. Otherwise a recovery point would contain half of that round.
 func TestDiskRemovedInARound(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startRoundSite(t, ctx)
@@ -369,11 +369,23 @@ func TestDiskRemovedInARound(t *testing.T) {
 		_, err := gateway.SealRound(ctx, "web", round, api.RoundSeal{})
 		s.must(err)
 	}
-	refused := func(missing string, disks ...string) {
+	// content returns the start of a disk in the point of a new round of disk a alone.
+	content := func(disk string) (string, error) {
 		t.Helper()
-		if _, err := begin(disks...); !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "weir volume delete web-"+missing) {
-			t.Fatalf("a round without the half-copied disk %s: %v", missing, err)
+		testenv.Eventually(t, "a round begins without the disk", func() error {
+			_, err := begin("a")
+			return err
+		})
+		sealed, err := gateway.SealRound(ctx, "web", write("a", "a"), api.RoundSeal{})
+		s.must(err)
+		s.await("the round is committed", func(p api.Protection) bool { return p.Point != nil && p.Point.End >= sealed.End })
+		r, err := s.gw.Client.PointContent(ctx, "web", fmt.Sprint(sealed.End), "web-"+disk, 0, int64(len(sealed.ID)))
+		if err != nil {
+			return "", err
 		}
+		defer r.Close()
+		data, err := io.ReadAll(r)
+		return string(data), err
 	}
 	restart := func() {
 		t.Helper()
@@ -381,25 +393,20 @@ func TestDiskRemovedInARound(t *testing.T) {
 		s.gw = start(t, ctx, s.gw.Spec)
 	}
 
-	seal(write("b", "a", "b"))
-	write("b", "a", "b")
-	refused("b", "a")
-	seal(write("b", "a", "b"))
+	for _, interrupt := range []func(){func() {}, restart} {
+		want := write("b", "a", "b")
+		seal(want)
+		write("b", "a", "b")
+		interrupt()
+		if got, err := content("b"); got != want {
+			t.Fatalf("the removed disk holds %q (%v), want its sealed content %q", got, err, want)
+		}
+	}
 
-	write("a", "a", "b")
-	seal(write("a", "a")) // the interrupted round had not reached b
-	write("a", "a")
-	restart()
-	seal(write("a", "a")) // b is known to be removed
-
-	write("b", "a", "b")
-	restart()
-	refused("b", "a")
-	s.weir("volume", "delete", "web-b", "--yes")
-	seal(write("a", "a"))
-
-	write("a", "a", "c") // c has a volume, but none of its data
-	refused("c", "a")
+	write("c", "a", "c")
+	if _, err := content("c"); !errors.Is(err, api.ErrNotFound) {
+		t.Fatalf("reading a disk whose first copy was interrupted: %v", err)
+	}
 }
 
 // A machine is cut over with its last write, is protected in the other direction without a full transfer, and is failed over in the

@@ -29,6 +29,8 @@ var simulatedLayout = numbered.Layout{Stride: protect.ChunkBytes, Slots: 8}
 // simulatedMachine is a protect.Source with its disks in memory. Unless it is stopped, it makes a few numbered writes before each round.
 // It copies one disk after the other, so its copy is inconsistent in the middle of every round.
 type simulatedMachine struct {
+	definition *api.MachineDefinition // optional; set before the first round
+
 	identity string
 
 	mu       sync.Mutex
@@ -139,7 +141,7 @@ func (m *simulatedMachine) Copy(ctx context.Context, r *protect.Round) (protect.
 			err = pause()
 		}
 	}
-	return protect.Result{Moment: moment, Application: r.Last}, err
+	return protect.Result{Moment: moment, Application: r.Last, Definition: m.definition}, err
 }
 
 func (m *simulatedMachine) Sealed(_ context.Context, round string) error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
@@ -160,6 +161,9 @@ func (g *Group) Machine(ctx context.Context) (definition []byte, pending bool, e
 // definition, and is committed in any case.
 func (g *Group) sendMachine(ctx context.Context, term uint64, end ident.Seq) {
 	definition, sent, id := g.machine.at(end), &g.machine.sent, g.Path.ID()
+	if p := g.Protector(); p != nil {
+		definition = string(cluster.WithSuspect([]byte(definition), p.Suspect()))
+	}
 	repeat := sent.term == term && sent.definition == definition
 	if definition == "" || repeat && (sent.refused.IsZero() || time.Since(sent.refused) < machineRetry) {
 		return

@@ -21,8 +21,8 @@ type Protector interface {
 	// Verify compares volumes in full with the machine, and repairs them. It returns nil if there is no protector to ask, because
 	// protection has ended or the rounds come from a tool that takes no orders.
 	Verify(ctx context.Context, volumes []*intercept.Volume, report func(api.Progress)) *api.VerifyMachine
-	// Suspect reports whether the recovery point with this time may differ from the machine.
-	Suspect(point time.Time) bool
+	// Suspect returns the recovery points that may differ from the machine. The caller must not modify the result.
+	Suspect() []api.SuspectPoints
 	// PrepareCutover compares and repairs all volumes while the machine runs. Its errors are those of CatchUp. If its round fails,
 	// the round of Quiesce compares them.
 	PrepareCutover(ctx context.Context, report func(api.Progress)) error

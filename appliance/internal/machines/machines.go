@@ -94,6 +94,9 @@ func (s *Service) At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 	}
 	m := api.Machine{GroupID: describe.UUID(p.GetPoint().GetGroup()), Point: describe.RPCPoint(p.GetPoint())}
 	m.Point.Time = time.Unix(0, p.GetTime())
+	if api.IsSuspect(s.cluster.SuspectPoints(ctx, p.GetPoint().GetGroup()), m.Point.Time) {
+		m.Notes = append(m.Notes, api.SuspectText)
+	}
 	var volumes []volume
 	for _, v := range p.GetVolumes() {
 		if v.GetPartial() {

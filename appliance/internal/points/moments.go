@@ -185,7 +185,7 @@ func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Mome
 	defer cancel()
 	all, err := s.momentOf(ctx, group, point)
 	for _, p := range all {
-		out.Name, out.Points = p.GetName(), append(out.Points, s.describe(p.group, p.PointInfo, false))
+		out.Name, out.Points = p.GetName(), append(out.Points, s.describe(p.group, p.PointInfo, false, s.suspectPoints(ctx, p.GetPoint().GetGroup())))
 	}
 	slices.SortFunc(out.Points, func(a, b api.Snapshot) int { return strings.Compare(a.Group, b.Group) })
 	return out, err

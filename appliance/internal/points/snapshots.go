@@ -86,8 +86,9 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 		return nil, false, apierr.FromCluster(err)
 	}
 	list = make([]api.Snapshot, 0, len(r.Points))
+	suspect := s.suspectPoints(ctx, id.UUID[:])
 	for _, p := range r.Points {
-		list = append(list, s.describe(name, p, p.GetNumber() == r.Newest))
+		list = append(list, s.describe(name, p, p.GetNumber() == r.Newest, suspect))
 	}
 	return list, r.More && len(list) > 0, nil
 }
@@ -108,7 +109,7 @@ func (s *Catalog) Snapshot(ctx context.Context, group, point string) (api.Snapsh
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	out := s.describe(name, p, head)
+	out := s.describe(name, p, head, s.suspectPoints(ctx, id.UUID[:]))
 	for i, v := range p.GetVolumes() {
 		out.Volumes[i].Chunks = describe.Counts(describe.ClassCounts(v))
 	}
@@ -131,12 +132,13 @@ func (s *Catalog) SnapshotAt(ctx context.Context, group string, t time.Time) (ap
 	if err != nil {
 		return api.Snapshot{}, err
 	}
-	return s.describe(name, p, false), nil
+	return s.describe(name, p, false, s.suspectPoints(ctx, id.UUID[:])), nil
 }
 
 // describe converts a point of the named group, and adds its expiry if this is the group's gateway.
-func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool) api.Snapshot {
+func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool, suspect []api.SuspectPoints) api.Snapshot {
 	out := describe.Snapshot(group, p, head)
+	out.Suspect = api.IsSuspect(suspect, out.Time)
 	if !s.proc.HasGateway() {
 		return out
 	}
@@ -147,10 +149,17 @@ func (s *Catalog) describe(group string, p *rpc.PointInfo, head bool) api.Snapsh
 	if out.Name != "" {
 		out.Expires = g.Expires(out.Name, ident.Seq(out.Point.End))
 	}
-	if machine := g.Protector(); machine != nil {
-		out.Suspect = machine.Suspect(out.Time)
-	}
 	return out
+}
+
+// suspectPoints prefers the gateway's own list, which the cluster receives only with the next point.
+func (s *Catalog) suspectPoints(ctx context.Context, group []byte) []api.SuspectPoints {
+	if id, err := rpc.ToUUID(group); err == nil && s.proc.HasGateway() {
+		if g := s.groups.ByID()[id]; g != nil && g.Protector() != nil {
+			return g.Protector().Suspect()
+		}
+	}
+	return s.cluster.SuspectPoints(ctx, group)
 }
 
 // TakeSnapshot implements admin.Snapshots.
@@ -264,8 +273,9 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 	if err != nil {
 		return out, apierr.FromCluster(err)
 	}
+	suspect := s.suspectPoints(ctx, id.UUID[:])
 	for _, p := range slices.Backward(r.GetPoints()) {
-		out.Points = append(out.Points, s.describe(name, p, len(out.Points) == 0))
+		out.Points = append(out.Points, s.describe(name, p, len(out.Points) == 0, suspect))
 		if p.GetName() != "" {
 			out.Named++
 		}

@@ -138,9 +138,7 @@ func (m *machine) noteDifferenceLocked(r *round, found api.RoundDifference) erro
 }
 
 // Suspect implements group.Protector.
-func (m *machine) Suspect(point time.Time) bool {
-	return slices.ContainsFunc(m.checks.Load().Suspect, func(s api.SuspectPoints) bool { return !point.Before(s.After) && point.Before(s.Found) })
-}
+func (m *machine) Suspect() []api.SuspectPoints { return m.checks.Load().Suspect }
 
 // describeChecks adds the state of the comparison with the machine.
 func (m *machine) describeChecks(out *api.Protection, now time.Time) {

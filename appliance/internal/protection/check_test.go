@@ -58,7 +58,7 @@ func TestUntrackedChange(t *testing.T) {
 			r.equals(s)
 			p := r.describe()
 			r.expect(s.compared.Load() == 2 && len(p.Warnings) == 1 && p.Compared.After(wrong), "not all disks were compared, or there is no alert")
-			r.expect(!r.Suspect(good) && r.Suspect(p.Suspect[0].Found.Add(-time.Minute)) && r.Suspect(wrong) && !r.Suspect(p.Last.Moment), "the wrong points are marked")
+			r.expect(!api.IsSuspect(r.Suspect(), good) && api.IsSuspect(r.Suspect(), p.Suspect[0].Found.Add(-time.Minute)) && api.IsSuspect(r.Suspect(), wrong) && !api.IsSuspect(r.Suspect(), p.Last.Moment), "the wrong points are marked")
 		},
 		"verify": func(r *rig) {
 			s := newBlindSource()
@@ -77,7 +77,7 @@ func TestUntrackedChange(t *testing.T) {
 			s.change(1, diskBytes-1)
 			r.run(s, false)
 			r.equals(s)
-			r.expect(r.Suspect(time.Unix(1, 0)), "the points from before the upgrade are not marked")
+			r.expect(api.IsSuspect(r.Suspect(), time.Unix(1, 0)), "the points from before the upgrade are not marked")
 		},
 		"old protector": func(r *rig) {
 			s, before := newBlindSource(), r.describe().Compared

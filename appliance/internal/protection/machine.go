@@ -38,8 +38,9 @@ type machine struct {
 	checks  atomic.Pointer[checkRecord] // replaced while changing is locked, and never modified
 
 	// Guarded by changing:
-	checksStored bool   // checks is on stable storage
-	definition   string // of the latest round, as JSON
+	checksStored bool      // checks is on stable storage
+	definition   string    // of the latest round, as JSON
+	rollback     *rollback // nil unless one is running, or its result has not been used
 
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced when the orders, the holds or the record change
@@ -49,6 +50,7 @@ type machine struct {
 	quiesce  bool          // a cutover has asked for the source to be stopped
 	prepared bool          // the latest cutover has compared the whole copy with the running machine
 	shutOff  bool          // in the latest sealed round
+	doubt    string        // of that round; see api.RoundSeal
 	contact  time.Time     // the protector's latest call, or else the opening of the group
 	reported time.Time
 	report   api.ProtectorReport // the latest
@@ -62,7 +64,8 @@ type machine struct {
 }
 
 func newMachine(name string, path *intercept.Group, home home, sys system, log *slog.Logger) *machine {
-	m := &machine{name: name, path: path, home: home, sys: sys, log: log, changed: make(chan struct{}), contact: time.Now()}
+	m := &machine{name: name, path: path, home: home, sys: sys, log: log, changed: make(chan struct{}), contact: time.Now(),
+		intact: make(map[ident.VolumeID]bool)}
 	m.life, m.endLife = context.WithCancel(context.Background())
 	m.checks.Store(new(checkRecord))
 	return m

@@ -19,16 +19,18 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
+	"github.com/weirstor/weir/replicate/blockdiff"
 )
 
 var errRefused = errors.New("refused by the test")
 
 // fakeSystem implements system and volumeNames.
 type fakeSystem struct {
-	refusing sync.Map // by the name of a method: it fails, or returns true
-	reserved sync.Map
-	added    atomic.Int64 // standby disks
-	used     atomic.Int64 // bytes of 300 MiB
+	refusing  sync.Map // by the name of a method: it fails, or returns true
+	reserved  sync.Map
+	added     atomic.Int64 // standby disks
+	used      atomic.Int64 // bytes of 300 MiB
+	committed sync.Map     // the content of each volume at the provider, by name
 }
 
 func (s *fakeSystem) result(method string) error {
@@ -59,6 +61,19 @@ func (s *fakeSystem) CheckNameFree(string, *group.Home) error   { return s.resul
 
 func (s *fakeSystem) ReplicationOff() bool                        { return false }
 func (s *fakeSystem) Predecessors(*intercept.Volume) []ident.UUID { return nil }
+
+func (s *fakeSystem) InheritAccess(context.Context, ident.UUID, string) error { return nil }
+
+func (s *fakeSystem) CommittedVolume(_ context.Context, v *intercept.Volume) (pointVolume, error) {
+	stored, ok := s.committed.Load(v.Name())
+	if !ok {
+		return pointVolume{}, errNeverSealed
+	}
+	content := bytes.NewReader(stored.([]byte))
+	read := func(p []byte, off int64) error { return errorOf(content.ReadAt(p, off)) }
+	leaves := blockdiff.Padded(blockdiff.Hashed(read, content.Size(), make([]byte, chunk)), content.Size())
+	return pointVolume{content.Size(), leaves, read}, s.result("CommittedVolume")
+}
 
 func (s *fakeSystem) CheckStandbyPlace(context.Context, *intercept.Volume, string, string) error {
 	if s.result("CheckStandbyPlace") != nil {

@@ -79,12 +79,12 @@ func (m *machine) begin(ctx context.Context, groups volumeNames, in api.RoundBeg
 		case <-released:
 		case <-m.life.Done():
 		case <-ctx.Done():
-			return api.Round{}, fmt.Errorf("%w: no round can begin while group %s is being verified or cut over", api.ErrUnavailable, m.name)
+			return api.Round{}, err
 		}
 	}
 }
 
-// tryBegin opens a round, or returns a channel after whose closing the caller should try again.
+// tryBegin opens a round, or returns a channel after whose closing the caller should try again, with the reason as the error.
 func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.RoundBegin) (_ api.Round, released <-chan struct{}, err error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
@@ -96,13 +96,16 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	m.contact = time.Now()
 	m.mu.Unlock()
 	if held {
-		return api.Round{}, changed, nil
+		return api.Round{}, changed, fmt.Errorf("%w: no round can begin while group %s is being verified or cut over", api.ErrUnavailable, m.name)
 	}
 	m.dropRound()
 	defer groups.BeginChange()()
 	m.noteIntact()
-	if err := cmp.Or(m.checkDisks(groups, in.Disks), m.checkMissingDisks(in.Disks), m.checkFirstCopyFits(in.Allocated)); err != nil {
+	if err := cmp.Or(m.checkDisks(groups, in.Disks), m.checkFirstCopyFits(in.Allocated)); err != nil {
 		return api.Round{}, nil, err
+	}
+	if done, err := m.rollBackMissingLocked(in.Disks); err != nil {
+		return api.Round{}, done, err
 	}
 	if err := cmp.Or(m.storeChecksLocked(), m.noteReturnedDisks(in.Disks)); err != nil {
 		return api.Round{}, nil, err
@@ -277,6 +280,10 @@ func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 		return api.SealedRound{}, err
 	}
 	r := m.dropRound()
+	in.Doubt = clean(in.Doubt)
+	if in.Doubt != "" {
+		m.refuseRequests(r, in.Doubt)
+	}
 	neglected := r.neglected(in.Checked)
 	sealed, err := m.sealLocked(r, in, neglected)
 	if err != nil {
@@ -286,7 +293,7 @@ func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.aborted, m.report.Error, m.report.Waiting = "", "", ""
-	m.shutOff = in.ShutOff
+	m.shutOff, m.doubt = in.ShutOff, in.Doubt
 	for _, q := range r.serves {
 		if m.requestLocked(q.id) >= 0 {
 			q.neglected = slices.ContainsFunc(neglected, func(disk string) bool { return slices.Contains(q.check, r.volumes[disk]) })
@@ -294,6 +301,25 @@ func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 	}
 	m.answerLocked(r.serves, nil)
 	return sealed, nil
+}
+
+// refuseRequests fails the requests for the machine's present state, which the closed round r may not show.
+func (m *machine) refuseRequests(r *round, reason string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.answerLocked(r.serves, m.noRoundError(reason))
+	r.serves = nil
+}
+
+// pointTime returns the time of r's recovery point. The disks of a machine that is off show the time of their last change, so that
+// an old state is not presented as a new one. The write path keeps the times of the points in order.
+func (m *machine) pointTime(r *round, in api.RoundSeal, moment time.Time) time.Time {
+	last := m.stored.Load().Last
+	if !in.ShutOff || len(r.serves) > 0 || last == nil {
+		return moment
+	}
+	changed := m.sys.Now().Add(-seconds(max(in.Age, 0))).UTC()
+	return slices.MaxFunc([]time.Time{changed, last.Moment, m.checks.Load().newestSuspect().Found}, time.Time.Compare)
 }
 
 func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (api.SealedRound, error) {
@@ -318,7 +344,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	sealed := api.SealedRound{ID: r.id, Moment: now.Add(-seconds(min(max(in.Age, 0), took))).UTC(), Seconds: took, Written: r.written.Load(),
 		Application: in.Application, Compare: clean(in.Compare)}
 	committed, _ := m.committedMoment(m.stored.Load())
-	end, err := m.sealPath(r, sealed.Moment)
+	end, err := m.sealPath(r, m.pointTime(r, in, sealed.Moment))
 	if err != nil {
 		return api.SealedRound{}, apierr.FromVolume(err)
 	}

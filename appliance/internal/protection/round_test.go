@@ -105,15 +105,15 @@ func TestBeginRefusals(t *testing.T) {
 		},
 		"half-copied disk missing": func(r *rig) {
 			r.written("b", 2)
-			r.fails(api.ErrConflict, r.tryRound("a"))
+			r.fails(api.ErrUnavailable, r.tryRound("a"))
 			r.restart()
-			r.fails(api.ErrConflict, r.tryRound("a"))
+			r.fails(api.ErrUnavailable, r.tryRound("a"))
 		},
 		"returned disk missing": func(r *rig) {
 			round, err := r.beginWith(disksNamed("a"))
 			r.must(errors.Join(err, r.trySeal(round)))
 			r.written("b", 2)
-			r.fails(api.ErrConflict, r.tryRound("a"))
+			r.fails(api.ErrUnavailable, r.tryRound("a"))
 		},
 	}.run(t, protected)
 }
@@ -330,6 +330,17 @@ func TestRequests(t *testing.T) {
 			r.must(errors.Join(err, r.abort(round.ID, api.RoundAbort{})))
 			r.fails(api.ErrUnavailable, <-done)
 		},
+		"machine may be elsewhere": func(r *rig) {
+			done := inBackground(func() (func(), error) { return r.Quiesce(r.t.Context()) })
+			orders, _ := r.orders()
+			round, err := r.begin(r.t.Context(), r.fake, api.RoundBegin{Identity: "first", Disks: disksNamed("a", "b"), Request: orders.Request})
+			r.must(err)
+			r.sealed(round, api.RoundSeal{ShutOff: true, Doubt: "it may have moved"})
+			r.fails(api.ErrUnavailable, <-done)
+			r.commit()
+			p := r.describe()
+			r.expect(p.State == api.ProtectionShutOff && p.Reason == "it may have moved" && len(p.Problems()) == 0, "the machine is "+p.StateText())
+		},
 		"no protector": func(r *rig) { r.fails(api.ErrUnavailable, r.CatchUp(r.t.Context())) },
 	}.run(t, protected)
 }
@@ -371,6 +382,15 @@ func TestUnchangedData(t *testing.T) {
 			}
 			p := r.describe()
 			r.expect(p.State == api.ProtectionShutOff && !p.Overdue && len(p.Problems()) == 0, "the machine is "+p.StateText())
+		},
+		"shut off long ago": func(r *rig) {
+			r.commit()
+			time.Sleep(2 * time.Hour)
+			r.sealed(r.written("a", 2), api.RoundSeal{ShutOff: true, Age: 3600})
+			e, err := r.path.Next(r.t.Context())
+			r.must(err)
+			defer e.Release()
+			r.expect(time.Since(e.SealedAt()) >= time.Hour, "an old state has a new time")
 		},
 		"interrupted round": func(r *rig) {
 			before := r.commit()

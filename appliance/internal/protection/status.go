@@ -98,7 +98,7 @@ func (m *machine) describeSource() api.Protection {
 		out.Point.Time, out.PointAge = moment, max(now.Sub(moment).Seconds(), 0)
 		out.Overdue = m.PointAge(now) > m.sys.LagLimit()
 	}
-	ended, waits := m.ended(r), m.waitsForProvider(r)
+	ended, waits, pointTime := m.ended(r), m.waitsForProvider(r), m.sys.HeadSealed()
 	out.Leftovers = ended != "" && !r.Removed && r.Identity != ""
 
 	m.mu.Lock()
@@ -140,6 +140,8 @@ func (m *machine) describeSource() api.Protection {
 		out.State, out.Reason = api.ProtectionActive, "the current round has been running for "+api.Age(now.Sub(m.round.began).Seconds())
 	case m.shutOff:
 		out.State = api.ProtectionShutOff
+		out.Reason = cmp.Or(m.doubt, "the machine is shut off on this host; if it was started on another one, it must be protected there")
+		out.Point.Time = cmp.Or(pointTime, out.Point.Time)
 	default:
 		out.State = api.ProtectionActive
 	}

@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
@@ -44,6 +47,8 @@ type localGroup interface {
 	Reserve(ctx context.Context, volume ident.UUID) error
 	Unreserve(volume ident.UUID)
 	RecordVolumes()
+	// InheritAccess gives a volume that is about to be created the access rules of the latest volume with its name, if there was one.
+	InheritAccess(ctx context.Context, volume ident.UUID, name string) error
 	// Predecessors returns the deleted volumes that had the name of v.
 	Predecessors(v *intercept.Volume) []ident.UUID
 
@@ -64,6 +69,8 @@ type provider interface {
 	Promoted() bool
 	// HeadSealed returns the time of the newest committed point, or zero if it is unknown.
 	HeadSealed() time.Time
+	// CommittedVolume returns v as the newest committed point has it, or errNeverSealed.
+	CommittedVolume(ctx context.Context, v *intercept.Volume) (pointVolume, error)
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.
 	StandbyDisks() (disks []api.Disk, known bool)
 	// CheckStandbyPlace returns group.ErrDiskRefused if v needs a standby disk, and the file is known to be in use.
@@ -136,6 +143,48 @@ func (g groupSystem) Predecessors(v *intercept.Volume) (ids []ident.UUID) {
 		}
 	}
 	return ids
+}
+
+func (g groupSystem) InheritAccess(ctx context.Context, volume ident.UUID, name string) error {
+	known := g.Record.Get().Volumes // newest first
+	i := slices.IndexFunc(known, func(was group.RecordedVolume) bool { return was.Name == name })
+	if i < 0 {
+		return nil
+	}
+	rules := g.Shared.Access.Rules(known[i].ID)
+	if rules.Revision == 0 {
+		return nil
+	}
+	rules.Revision = 0
+	_, err := g.Shared.Access.Set(ctx, volume, name, rules)
+	return err
+}
+
+func (g groupSystem) CommittedVolume(ctx context.Context, v *intercept.Volume) (pointVolume, error) {
+	if err := g.CheckReplicating(); err != nil {
+		return pointVolume{}, err
+	}
+	id, end := g.Path.ID(), g.Path.Ledger().Committed.End
+	if end == 0 {
+		return pointVolume{}, errNeverSealed
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	point, err := cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], cluster.NewestAt(fmt.Sprint(uint64(end))))
+	if err != nil {
+		return pointVolume{}, err
+	}
+	whole := func(s *rpc.VolumeState) bool {
+		return describe.UUID(s.GetVolume()) == v.ID().String() && !s.GetPartial()
+	}
+	if !slices.ContainsFunc(point.GetVolumes(), whole) {
+		return pointVolume{}, errNeverSealed
+	}
+	d, err := pointdev.At(g.Cluster.Calls, point, v.ID().String(), fmt.Sprint(end))
+	if err != nil {
+		return pointVolume{}, err
+	}
+	return pointVolume{size: d.Size(), leaves: pointdev.Leaves(d), read: d.ReadAt}, nil
 }
 
 func (g groupSystem) ReplicationOff() bool { return g.Shipper == nil }

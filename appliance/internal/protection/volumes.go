@@ -14,7 +14,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/target/shell"
 )
 
 // disksMax limits the disks of one machine.
@@ -100,26 +99,6 @@ func (m *machine) noteIntact() {
 	m.intact = intact
 }
 
-// checkMissingDisks returns an error if a volume may hold part of an interrupted round, and none of the disks completes it. The
-// next seal would put that volume into a recovery point.
-func (m *machine) checkMissingDisks(disks []api.SourceDisk) error {
-	r := m.stored.Load()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, v := range m.path.Volumes() {
-		name := m.diskOf(v).Name
-		was, _ := r.disk(name)
-		if hasDisk(disks, name) || m.intact[v.ID()] || was.Removed && was.Volume == v.ID().UUID {
-			continue
-		}
-		return api.Advise(fmt.Errorf("%w: machine %s no longer has disk %s, and an interrupted round may have left its volume half-copied",
-			api.ErrConflict, m.name, name), "%s",
-			api.Step("attach the disk again; or, if it is gone permanently, delete its volume, which earlier recovery points keep",
-				"weir volume delete "+shell.Word(v.Name())))
-	}
-	return nil
-}
-
 // noteReturnedDisks durably clears the mark of removed disks that are back, before a round writes to their volumes.
 func (m *machine) noteReturnedDisks(disks []api.SourceDisk) error {
 	returned := func(d diskRecord) bool { return d.Removed && hasDisk(disks, d.Name) }
@@ -159,6 +138,9 @@ func (m *machine) volumeFor(ctx context.Context, d api.SourceDisk) (*intercept.V
 	switch {
 	case v == nil:
 		id := ident.NewVolumeID()
+		if err := m.sys.InheritAccess(ctx, id.UUID, name); err != nil {
+			return nil, fmt.Errorf("copying the access rules of volume %s: %w", name, err)
+		}
 		_ = m.sys.Reserve(ctx, id.UUID) // nobody can have attached a new ID
 		if v, err = m.path.CreateVolume(intercept.VolumeSpec{ID: id, Name: name, Size: d.Size, BlockSize: d.BlockSize}); err != nil {
 			m.sys.Unreserve(id.UUID)
