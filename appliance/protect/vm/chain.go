@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -32,7 +33,7 @@ func inspectImage(ctx context.Context, d *disk) error {
 	}
 	d.Stamp = ""
 	for depth, l := 0, (layer{d.Image, d.Format}); depth < chainMax; depth++ {
-		stamp, mark, err := fileStamp(l.path) // before the header is read, so that it covers the header
+		stamp, mark, err := d.stampFile(l.path) // before the header is read, so that it covers the header
 		if err != nil {
 			return err
 		}
@@ -48,7 +49,7 @@ func inspectImage(ctx context.Context, d *disk) error {
 			d.Size, d.Allocated, d.Stored, d.WriteMark = info.Size, info.allocated(), info.Specific.Data.Bitmaps, mark
 		}
 		for _, path := range info.dataFiles() {
-			if stamp, _, err = fileStamp(path); err != nil {
+			if stamp, _, err = d.stampFile(path); err != nil {
 				return err
 			}
 			d.Stamp += stamp + "\n"
@@ -97,9 +98,10 @@ func (i imageInfo) dataFiles() (paths []string) {
 	return paths
 }
 
-// fileStamp returns a stamp that changes whenever this host may have changed the content of a file or device. The write mark is less
-// sensitive: a reboot or a new owner leaves it unchanged or empty. fileStamp fails while a program has the file open for writing.
-func fileStamp(path string) (stamp, writeMark string, err error) {
+// stampFile returns a stamp that changes whenever this host may have changed the content of a file or device. The write mark is less
+// sensitive: a reboot or a new owner leaves it unchanged or empty. stampFile fails while a program has the file open for writing.
+// It updates d.Changed and d.OnDevice.
+func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	if !filepath.IsAbs(path) {
 		return "", "", errors.New("it is not entirely in local files or devices with absolute paths")
 	}
@@ -113,8 +115,10 @@ func fileStamp(path string) (stamp, writeMark string, err error) {
 	// cp -p restores the modification time, but not the change time.
 	stamp = fmt.Sprint(path, " ", st.Ino, st.Size, st.Mtim.Nano(), st.Ctim.Nano())
 	if st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		d.Changed = later(d.Changed, time.Unix(st.Ctim.Unix()))
 		return stamp, fmt.Sprint(path, " ", st.Mtim.Nano()), nil
 	}
+	d.Changed, d.OnDevice = time.Now(), true
 	// A device has no modification time. Its counters are described in Linux's Documentation/block/stat.rst.
 	const sectorsWritten, sectorsDiscarded = 6, 13
 	stat, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev))))
@@ -127,4 +131,11 @@ func fileStamp(path string) (stamp, writeMark string, err error) {
 	}
 	// The time of the device file changes with each boot and each activation, when the counters start again.
 	return stamp + " " + counters[sectorsWritten] + " " + counters[sectorsDiscarded], writeMark, nil
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

@@ -34,6 +34,6 @@
 // # A VM that is shut off
 //
 // Its images are read through qemu-nbd without a lock, so that the VM can start at any time. The round fails if an
-// image has changed meanwhile. They are read only if each disk's definition is fully understood (diskxml.go, chain.go), and the VM
-// has not left this host (presence.go).
+// image has changed meanwhile. They are read only if each disk's definition is fully understood (diskxml.go, chain.go), and nothing
+// indicates that the VM has left this host (presence.go). Block devices, which another host may share, are read twice.
 package vm

@@ -1,12 +1,24 @@
 package vm
 
 import (
+	"bufio"
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
+	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 )
 
 // failingAgent is a guest agent that fails one command. The tests in tests/system use the real agent, which cannot be made to fail.
@@ -61,5 +73,53 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 				t.Errorf("%s: got %+v and error %v, want %+v", name, got, err, c.want)
 			}
 		})
+	}
+}
+
+// serveAgent returns the socket of a guest agent that calls run for each command, and always answers "thawed".
+func serveAgent(t *testing.T, run func(command string)) string {
+	socket := filepath.Join(virttest.Dir(t), "agent")
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	t.Cleanup(func() {
+		listener.Close()
+		serving.Wait()
+	})
+	serving.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			for lines := bufio.NewScanner(conn); lines.Scan(); {
+				var c qmp.Command
+				if json.Unmarshal(bytes.TrimPrefix(lines.Bytes(), []byte{0xff}), &c) == nil {
+					run(c.Name)
+					fmt.Fprintf(conn, `{"return": "thawed", "id": %d}`+"\n", c.ID)
+				}
+			}
+			conn.Close()
+		}
+	})
+	return socket
+}
+
+// The guest counts its freezes and thaws on its disk, so the copy shows between which of them its moment lies.
+//
+//weir:full-only
+func TestLastOfSeveralJobsIsFrozen(t *testing.T) {
+	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
+	var steps atomic.Int32
+	r.source.pace, r.source.config.Freeze = oneStepPerJob, true
+	r.source.config.GuestAgent = serveAgent(t, func(command string) {
+		if command != "guest-fsfreeze-freeze" && command != "guest-fsfreeze-thaw" {
+			return
+		}
+		if _, err := r.Disk(0).WriteAt(bytes.Repeat([]byte{byte(steps.Add(1))}, 512), 0); err != nil {
+			t.Error(err)
+		}
+	})
+	r.round("hda")
+	if shown := r.copies["hda"][0]; steps.Load() != 4 || shown != 3 || !r.result.Application {
+		t.Errorf("the copy shows step %d of %d, with the result %+v; want the second of two freezes", shown, steps.Load(), r.result)
 	}
 }

@@ -212,7 +212,9 @@ func (h *holder) confirm(ctx context.Context, inv inventory) error {
 func (h *holder) beginBackup(ctx context.Context, snap *snapshot) error {
 	begin := func() error {
 		snap.Moment = time.Now()
-		if err := h.hypervisor.beginBackup(ctx, h.socket(), snap.Inventory.Disks, h.scratch.paths()); err != nil {
+		if err := h.hypervisor.beginBackup(ctx, h.socket(), snap.Inventory.Disks, h.scratch.paths()); errors.Is(err, errBusy) {
+			return err
+		} else if err != nil {
 			return fmt.Errorf("beginning the backup job, for which QEMU needs write access to %s: %w", h.Config.Scratch, err)
 		}
 		return nil

@@ -79,6 +79,7 @@ type inventory struct {
 	ShutDown bool     `json:"shut_down,omitempty"` // the guest has shut down in an orderly way
 	Warnings []string `json:"warnings,omitempty"`
 	Ending   ending   `json:"-"`
+	Busy     bool     `json:"-"` // another program's operation is in progress, which may be a migration
 	Devices  int      `json:"-"` // the number of QEMU's block devices, protected or not
 
 	// The hardware: libvirt's XML, or else what QMP reveals.
@@ -108,6 +109,8 @@ type disk struct {
 	Stored    []storedBitmap `json:"-"`
 	Stamp     string         `json:"-"` // of all files of the chain
 	WriteMark string         `json:"-"` // of the active image
+	Changed   time.Time      `json:"-"` // no file of the chain has changed since
+	OnDevice  bool           `json:"-"` // one of them is a block device, whose stamp misses the writes of other hosts
 }
 
 const passedThrough = "the guest's SCSI commands are passed through"
@@ -147,11 +150,4 @@ func (inv inventory) sourceDisks() []api.SourceDisk {
 		list = append(list, api.SourceDisk{Name: nvramName, Size: inv.NVRAM.Size, BlockSize: 512})
 	}
 	return list
-}
-
-func (inv inventory) allocated() (n int64) {
-	for _, d := range inv.Disks {
-		n += d.Allocated
-	}
-	return n
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -51,6 +52,7 @@ func serveImage(ctx context.Context, d disk, f func(client.Place) error) error {
 	file := map[string]string{"driver": "file", "filename": d.Image}
 	if st, err := os.Stat(d.Image); err == nil && st.Mode().Type() == os.ModeDevice {
 		file["driver"] = "host_device"
+		file["cache.direct"] = "on" // the page cache would hide the writes of another host
 	}
 	image, err := json.Marshal(map[string]any{"driver": d.Format, "force-share": true, "file": file})
 	if err != nil {
@@ -68,7 +70,7 @@ func serveImage(ctx context.Context, d disk, f func(client.Place) error) error {
 		stop(nil)
 		<-exited
 	}()
-	// qemu-nbd exits when its last client has left, so it does not outlive this process. This connection keeps it until then.
+	// qemu-nbd exits when its last client has left. This connection keeps it running.
 	for {
 		if first, err := client.Open(serving, place); err == nil {
 			defer first.Close()
@@ -84,6 +86,12 @@ func serveImage(ctx context.Context, d disk, f func(client.Place) error) error {
 func runTool(ctx context.Context, tool string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, tool, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // out of reach of the terminal's signals
+	if ctx.Done() != nil {
+		// A tool that may be cancelled must not outlive this process. qemu-nbd would wait for its first client forever.
+		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
+		runtime.LockOSThread() // the signal is sent when the starting thread ends
+		defer runtime.UnlockOSThread()
+	}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/target/ratelimit"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // oneStepPerJob makes a comparison of a disk take four jobs.
@@ -185,5 +186,31 @@ func TestWhichComparisonsAreThrottled(t *testing.T) {
 		if _, err := slow.ReadAt(make([]byte, 512), 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a read beyond the limit returned %v", err)
 		}
+	})
+}
+
+// libvirt dismisses a finished blockpull a moment after its end. Until then, listing the nodes crashes QEMU 7.2.
+//
+//weir:full-only
+func TestFinishedPullDoesNotCrashQEMU(t *testing.T) {
+	withBoth(t, vmtest.Options{Formats: []string{"qcow2"}}, func(t *testing.T, r *rig) {
+		r.round("hda")
+		r.Monitor("block-stream", qmp.Args{"job-id": "pull", "device": r.Node(0), "auto-dismiss": false}, nil)
+		testenv.Until(t, "the pull has finished", func() bool {
+			var jobs []blockJob
+			r.Monitor("query-block-jobs", nil, &jobs)
+			return jobs[0].Status == "concluded"
+		})
+		r.fails("stream job")
+		if r.Libvirt != nil { // the pull began after the holder's first look, as during a freeze
+			err := withHypervisor(t.Context(), r.source.config, func(ctx context.Context, h hypervisor) error {
+				return h.beginBackup(ctx, filepath.Join(r.Scratch, "nbd"), r.source.described.Disks, []string{filepath.Join(r.Scratch, "file")})
+			})
+			if !errors.Is(err, errBusy) {
+				t.Errorf("beginning a backup returned %v", err)
+			}
+		}
+		r.Monitor("job-dismiss", qmp.Args{"id": "pull"}, nil)
+		r.round()
 	})
 }

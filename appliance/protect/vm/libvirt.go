@@ -97,7 +97,7 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		if inv.Paused && libvirt.DomainPausedReason(reason) == libvirt.DomainPausedMigration && v.busy(ctx) { // its disks may be incomplete
 			return fmt.Errorf("the VM is migrating; %w", errBusy)
 		}
-		if !inv.Running && inv.Ending == endUnknown {
+		if !inv.Running && (inv.Ending == endUnknown || inv.Ending == endFailed) {
 			if saved, err := l.DomainHasManagedSaveImage(v.domain, 0); err == nil && saved != 0 {
 				inv.Ending = endedHere
 			}
@@ -196,6 +196,8 @@ func (inv *inventory) setState(state libvirt.DomainState, reason int32) error {
 		inv.Ending = endedHere
 	case libvirt.DomainShutoffCrashed, libvirt.DomainShutoffFromSnapshot:
 		inv.Ending = endAssumed
+	case libvirt.DomainShutoffFailed:
+		inv.Ending = endFailed
 	}
 	return nil
 }

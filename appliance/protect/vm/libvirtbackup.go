@@ -28,19 +28,34 @@ func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk
 	if err != nil {
 		return err
 	}
+	if err := checkNoStream(ctx, v); err != nil { // libvirt lists the nodes before it looks for conflicting jobs
+		return err
+	}
 	return v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		return l.DomainBackupBegin(v.domain, text, nil, libvirt.DomainBackupBeginReuseExternal)
 	})
 }
 
-// busy also counts a failed query, because libvirt refuses it during some jobs.
-func (v *libvirtVM) busy(ctx context.Context) bool {
+// job reports whether the domain has a job, and whether that may be a backup. A failed query counts as both, because libvirt refuses
+// it during some jobs.
+func (v *libvirtVM) job(ctx context.Context) (active, backup bool) {
 	var kind int32
+	var stats []libvirt.TypedParam
 	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
-		kind, _, err = l.DomainGetJobStats(v.domain, 0)
+		kind, stats, err = l.DomainGetJobStats(v.domain, 0)
 		return err
 	})
-	return err != nil || libvirt.DomainJobType(kind) != libvirt.DomainJobNone
+	other := slices.ContainsFunc(stats, func(p libvirt.TypedParam) bool {
+		operation, _ := p.Value.I.(int32) // unknown after a restart of libvirt
+		return p.Field == "operation" && operation != int32(libvirt.DomainJobOperationStrUnknown) && operation != int32(libvirt.DomainJobOperationStrBackup)
+	})
+	active = err != nil || libvirt.DomainJobType(kind) != libvirt.DomainJobNone
+	return active, active && !other
+}
+
+func (v *libvirtVM) busy(ctx context.Context) bool {
+	active, _ := v.job(ctx)
+	return active
 }
 
 // ownsBackup reports whether the domain has a backup job that this protection has begun. libvirt logs an error if it has none.
@@ -64,7 +79,13 @@ func (v *libvirtVM) ownsBackup(ctx context.Context) (bool, error) {
 
 func (v *libvirtVM) endBackup(ctx context.Context) error {
 	const pollsPerCheck = 100 // a command that has waited for the backup may begin its own job at once
-	for polls := 0; v.busy(ctx); polls++ {
+	for polls := 0; ; polls++ {
+		switch active, backup := v.job(ctx); {
+		case !active:
+			return v.endForgottenBackup(ctx)
+		case !backup:
+			return nil
+		}
 		if polls%pollsPerCheck == 0 {
 			if ours, err := v.ownsBackup(ctx); !ours || err != nil {
 				return err
@@ -79,7 +100,6 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 			return err
 		}
 	}
-	return v.endForgottenBackup(ctx)
 }
 
 // endForgottenBackup removes a backup of this protection that only QEMU knows, because libvirt was killed while it began or ended it.

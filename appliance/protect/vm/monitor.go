@@ -84,15 +84,6 @@ func (n blockNode) hasBitmap(name string) bool {
 
 func (b storedBitmap) inUse() bool { return slices.Contains(b.Flags, "in-use") }
 
-// allocated estimates the bytes of data in the image. The size of its file says nothing if it is preallocated or holds snapshots.
-func (i imageInfo) allocated() int64 {
-	if len(i.Snapshots) > 0 || i.OnDisk >= i.Size {
-		return 0
-	}
-	metadata := i.Size/1024 + 16*clusterBytes
-	return max(i.OnDisk-metadata, 0)
-}
-
 // writesTo reports whether the writes to s pass through a node.
 func (s *blockStats) writesTo(node string) bool {
 	return s != nil && (s.Node == node || s.Below.writesTo(node))
@@ -130,14 +121,20 @@ func nvramOf(devices []blockDevice) *disk {
 	return nil
 }
 
-// blockNodes returns errBusy during a blockpull, because QEMU 7.2 can crash if its nodes are listed then.
-func blockNodes(ctx context.Context, h hypervisor) (nodes []blockNode, err error) {
+// checkNoStream returns errBusy while a blockpull has a job, even a finished one. It must directly precede every call that lists QEMU's
+// nodes. In QEMU 7.2, a stream job keeps its filter node, without a child, from its end until it is dismissed, and
+// query-named-block-nodes crashes on that node in bdrv_refresh_filename.
+func checkNoStream(ctx context.Context, h hypervisor) error {
 	jobs, err := blockJobs(ctx, h)
-	if err != nil {
-		return nil, err
+	if slices.ContainsFunc(jobs, func(j blockJob) bool { return j.Type == "stream" }) {
+		return fmt.Errorf("another program's stream job is using the VM's disks; %w", errBusy)
 	}
-	if slices.ContainsFunc(jobs, func(j blockJob) bool { return j.Type == "stream" && j.Status != "concluded" }) {
-		return nil, fmt.Errorf("another program's stream job is using the VM's disks; %w", errBusy)
+	return err
+}
+
+func blockNodes(ctx context.Context, h hypervisor) (nodes []blockNode, err error) {
+	if err := checkNoStream(ctx, h); err != nil {
+		return nil, err
 	}
 	err = h.monitor(ctx, "query-named-block-nodes", qmp.Args{"flat": true}, &nodes)
 	return nodes, err

@@ -16,6 +16,8 @@ const (
 	seenRunning  sighting = "running"
 	seenOff      sighting = "off"
 	seenMigrated sighting = "migrated"
+	seenLeaving  sighting = "leaving"  // running, with a sign that it may be about to migrate
+	seenVanished sighting = "vanished" // off, and nothing shows whether it was shut down or has migrated
 )
 
 // ending is what the hypervisor knows about the end of a VM's latest run.
@@ -23,6 +25,7 @@ type ending int
 
 const (
 	endUnknown ending = iota // libvirt forgets the reason when it restarts
+	endFailed                // a start or an incoming migration has failed
 	endAssumed               // QEMU is gone, which is also the result of an incoming migration that has failed
 	endedHere                // the VM was shut down, destroyed or saved on this host
 )
@@ -40,8 +43,8 @@ func (s *Source) hostID() string {
 	return id
 }
 
-// checkPresence returns an error if a VM that is shut off here may run on another host. Its images would then be outdated, or shared
-// with that host, whose writes neither the locks nor the stamps of this host reveal.
+// checkPresence returns an error if a VM that is shut off here has probably left this host, so that its images may be outdated
+// or incomplete.
 func (s *Source) checkPresence(inv inventory) error {
 	written := slices.ContainsFunc(inv.writeMarks(), func(mark string) bool { return !slices.Contains(s.state.WriteMarks, mark) })
 	var doubt string
@@ -52,13 +55,48 @@ func (s *Source) checkPresence(inv inventory) error {
 		return nil
 	case s.state.Seen == seenMigrated:
 		return errMigrated
-	case inv.Ending == endUnknown && (s.state.Seen == seenRunning || s.state.Seen == seenOff && written):
-		doubt = "libvirt does not know how it ended"
+	case s.state.Seen == seenLeaving:
+		doubt = "it may have been migrating when it was last seen"
+	case s.state.Seen == seenRunning && inv.Ending == endFailed:
+		doubt = "libvirt knows only that a start or a migration has failed"
+	case (s.state.Seen == seenOff || s.state.Seen == seenVanished) && written && inv.Ending != endAssumed:
+		doubt = "its images were written, and libvirt knows of no run on this host"
 	default:
 		return nil
 	}
-	return fmt.Errorf("the VM does not run here and may be on another host, because %s; its images are not read, and the last recovery point is kept. "+
-		"If the images are current, start the VM here, or stop its protection and protect it again", doubt)
+	return fmt.Errorf("the VM does not run here and may be on another host, because %s; its images are not read, and the last recovery point is kept. %s", doubt, confirmAdvice)
+}
+
+const confirmAdvice = "If the images are current, start the VM here, or stop its protection and protect it again"
+
+// doubt returns the protect.Result.Doubt of a VM that is shut off.
+func (s state) doubt() string {
+	if s.Seen != seenVanished {
+		return ""
+	}
+	return "libvirt was restarted, and no longer knows whether the VM was shut down or has migrated. " + confirmAdvice
+}
+
+// next returns the sighting that follows s when the VM is found on this host.
+func (s sighting) next(inv inventory) sighting {
+	switch {
+	case inv.Busy:
+		return seenLeaving
+	case inv.Running:
+		return seenRunning
+	case s == seenRunning && inv.Ending == endUnknown, s == seenVanished && inv.Ending != endedHere:
+		return seenVanished
+	}
+	return seenOff
+}
+
+// recordLeaving records that the VM may leave this host before the next round.
+func (s *Source) recordLeaving() error {
+	return s.update(func(st *state) {
+		if st.Seen != seenMigrated {
+			st.Seen = seenLeaving
+		}
+	})
 }
 
 // recordPresence records that the VM is on this host.
@@ -74,10 +112,7 @@ func (s *Source) recordPresence(inv inventory) error {
 		}
 	}
 	return s.update(func(st *state) {
-		st.Host, st.Seen, st.WriteMarks = host, seenOff, inv.writeMarks()
-		if inv.Running {
-			st.Seen = seenRunning
-		}
+		st.Host, st.Seen, st.WriteMarks = host, st.Seen.next(inv), inv.writeMarks()
 		if inv.Running && s.config.QMP != "" {
 			st.Last = inv.stored()
 		}

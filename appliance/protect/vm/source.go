@@ -31,7 +31,7 @@ func NewSource(machine string, c Config, files durable.Files, dir string, log *s
 	st, err := loadState(files, dir, func(repair string) { log.Warn(repair, "machine", machine) })
 	if err != nil {
 		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "reason", err)
-		st = state{Seen: seenRunning}
+		st = state{Seen: seenLeaving}
 	}
 	return &Source{machine: machine, config: c, files: files, dir: dir, state: st, pace: defaultPace}
 }
@@ -57,6 +57,7 @@ func (s *Source) inspectHypervisor(ctx context.Context) (inv inventory, err erro
 		if inv, err = h.inspect(ctx); err != nil || !inv.Running {
 			return err
 		}
+		inv.Busy = h.busy(ctx)
 		return checkIOThreads(ctx, h)
 	})
 	return inv, err
@@ -72,7 +73,7 @@ func (s *Source) inspect(ctx context.Context) (inventory, error) {
 		return inv, fmt.Errorf("no QEMU listens at %s; start the VM", s.config.QMP)
 	case !inv.Running && s.config.QMP != "":
 		inv = *s.state.Last
-		inv.Running, inv.Ending = false, endAssumed
+		inv.Running, inv.Busy, inv.Ending = false, false, endAssumed
 		inv.Disks = slices.DeleteFunc(slices.Clone(inv.Disks), func(d disk) bool { return slices.Contains(s.config.Exclude, d.Name) })
 	}
 	if len(inv.Disks) == 0 {
@@ -89,6 +90,9 @@ func (s *Source) locate(ctx context.Context) (inventory, error) {
 	inv, err := s.inspect(ctx)
 	if errors.Is(err, errMigrated) {
 		return inv, errors.Join(err, s.update(func(st *state) { st.Seen = seenMigrated }))
+	}
+	if errors.Is(err, errBusy) {
+		return inv, errors.Join(err, s.recordLeaving())
 	}
 	if err == nil && !inv.Running {
 		if err = s.checkPresence(inv); err == nil {
@@ -114,7 +118,11 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 		return protect.Machine{}, err
 	}
 	s.described = inv
-	return protect.Machine{Identity: inv.Identity, Disks: inv.sourceDisks(), Warnings: append(warnings, inv.Warnings...), Allocated: inv.allocated()}, nil
+	m := protect.Machine{Identity: inv.Identity, Disks: inv.sourceDisks(), Warnings: append(warnings, inv.Warnings...)}
+	if !s.copied {
+		m.Allocated = inv.allocated()
+	}
+	return m, nil
 }
 
 // Tidy ends the backup job and the freeze of a round that was interrupted together with its holder. A gateway calls it
@@ -166,6 +174,9 @@ func (s *Source) Release(ctx context.Context) error {
 	}
 	return withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) error {
 		if running, err := h.running(ctx); err != nil || !running {
+			return err
+		}
+		if err := s.recordLeaving(); err != nil { // a migration needs a pause, and leaves no trace once QEMU has quit
 			return err
 		}
 		return removeBitmaps(ctx, h, s.config.prefix(), s.config.pausedBitmap())

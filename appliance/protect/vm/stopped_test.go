@@ -8,9 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestOnlyUnderstoodDisksAreReadOffline(t *testing.T) {
@@ -76,9 +79,18 @@ func TestEveryFileOfTheChainIsWatched(t *testing.T) {
 func TestLibvirtForgetsHowTheVMEnded(t *testing.T) {
 	r := newRig(t, vmtest.Options{Libvirt: virttest.Start(t), Formats: []string{"raw"}})
 	r.round("hda")
+	r.write(0, 0, 4096, 1)
 	r.Stop()
+	stopped := time.Now()
 	r.Libvirt.Restart(t)
-	r.fails("may be on another host")
+	r.round("hda")
+	r.checkCopies()
+	r.restartGateway()
+	if r.round(); !r.result.ShutOff || r.result.Doubt == "" || r.result.Moment.After(stopped) {
+		t.Errorf("the result %+v presents the images as the current state of the VM", r.result)
+	}
+
+	t.Log("the state is lost")
 	r.must(stateFile(r.source.dir).Remove(r.source.files))
 	r.restartGateway()
 	r.fails("may be on another host")
@@ -89,7 +101,9 @@ func TestLibvirtForgetsHowTheVMEnded(t *testing.T) {
 	r.round("hda")
 	r.Libvirt.Restart(t)
 	r.restartGateway()
-	r.round()
+	if r.round(); r.result.Doubt != "" {
+		t.Error(r.result.Doubt)
+	}
 
 	t.Log("the VM may have run since")
 	r.Tool("qemu-io", "-f", "raw", "-c", "write 0 4k", r.Images[0])
@@ -126,4 +140,43 @@ func TestUnusualDisks(t *testing.T) {
 	if w := r.machine.Warnings; len(w) != 1 || !strings.Contains(w[0], "--exclude vda") || len(r.result.Definition.Disks) != len(copied) {
 		t.Errorf("warnings %q, definition %+v", w, r.result.Definition)
 	}
+}
+
+// A plain QEMU leaves no trace of a migration once it has quit.
+func TestQEMUQuitsAfterSignsOfAMigration(t *testing.T) {
+	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
+	r.round("hda")
+	r.must(r.source.Release(t.Context()))
+	r.Stop()
+	r.restartGateway()
+	r.fails("may have been migrating")
+
+	r.Start()
+	r.round("hda")
+	r.Monitor("migrate-set-parameters", qmp.Args{"max-bandwidth": 100}, nil)
+	r.Monitor("migrate", qmp.Args{"uri": "exec:cat >/dev/null"}, nil)
+	r.fails("migrating")
+	r.Kill()
+	r.fails("may have been migrating")
+}
+
+// Writes to the file below a loop device are like those of another host to a shared disk: the device's locks and counters miss them.
+func TestDeviceThatAnotherHostWrites(t *testing.T) {
+	testenv.NeedRoot(t, "create a loop device")
+	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
+	r.round("hda")
+	r.write(0, 0, 4096, 1)
+	r.Stop()
+	device := strings.TrimSpace(r.Tool("losetup", "--find", "--show", r.Images[0]))
+	held, err := os.Open(device)          // this also keeps the page cache
+	r.Tool("losetup", "--detach", device) // takes effect at the last close
+	r.must(err)
+	defer held.Close()
+	r.source.state.Last.Disks[0].Image = device
+	r.during = func() {
+		r.Tool("qemu-io", "-f", "raw", "-c", "write -P 2 0 4k", "-c", "write -P 3 60M 4k", r.Images[0])
+	}
+	r.fails("may be running on another host")
+	r.round("hda")
+	r.checkCopies()
 }
