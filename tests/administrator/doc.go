@@ -8,7 +8,7 @@
 //   - a requested point is not older than its request;
 //   - every command succeeds, after weir protect pause if the manual lists the command;
 //   - protection resumes by itself, or gives a reason while the VM is on the other host, is off for an unclear reason, or is off
-//     with a disk that only QEMU can read. If Weir advises deleting the volume of an unplugged disk, the test does so.
+//     with a disk that only QEMU can read.
 //
 // The guest has no operating system. Its writes are monitor commands to its disk devices, and they are suspended for the whole of a
 // command that stops the VM's processors or libvirtd.

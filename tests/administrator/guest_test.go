@@ -40,10 +40,11 @@ func (g *guest) record(s state) {
 
 func (g *guest) run(ctx context.Context) error {
 	for ctx.Err() == nil {
+		began := time.Now()
 		if err := g.write(); err != nil {
 			return err
 		}
-		time.Sleep(writeInterval)
+		time.Sleep(min(max(writeInterval, 20*time.Since(began)), 6*writeInterval)) // on a busy computer, the rounds are slower too
 	}
 	return nil
 }
@@ -72,7 +73,7 @@ func (g *guest) suspend() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.conn != nil {
-		g.conn.Close()
+		g.conn.Disconnect()
 		g.conn = nil
 	}
 }

@@ -86,6 +86,21 @@ func (h history) find(point state, from int) (int, error) {
 	return 0, fmt.Errorf("%s", text)
 }
 
+// checkRemoved covers the volumes of removed disks, which find ignores. Each must have a content that its disk once had. It may
+// have grown, if the copy of a larger successor was interrupted.
+func (h history) checkRemoved(point state) error {
+	for disk, got := range point {
+		had := func(s state) bool {
+			rest, found := bytes.CutPrefix(got, s[disk])
+			return s[disk] != nil && found && len(bytes.Trim(rest, "\x00")) == 0
+		}
+		if !slices.ContainsFunc(h, had) {
+			return fmt.Errorf("disk %s never had the content %x", disk, got)
+		}
+	}
+	return nil
+}
+
 func TestHistoryRejectsWrongPoints(t *testing.T) {
 	h := history{{"a": {0, 0}, "b": {0}}, {"a": {1, 0}, "b": {0}}, {"a": {1, 2}, "b": {0}}, {"a": {1, 2}, "b": {3}}}
 	if i, err := h.find(h[2], 1); i != 2 || err != nil {

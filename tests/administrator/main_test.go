@@ -4,8 +4,10 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"syscall"
@@ -81,4 +83,13 @@ func TestRandomAdministrator(t *testing.T) {
 		})
 	}
 	t.Logf("random administrator: %+v", s.totals)
+	if log, err := os.ReadFile(filepath.Join(s.home.Dir, "libvirtd.log")); err == nil {
+		counts := map[string]int{}
+		for _, m := range regexp.MustCompile(`error : (.{0,130})`).FindAllSubmatch(log, -1) {
+			counts[string(m[1])]++
+		}
+		for _, text := range slices.Sorted(maps.Keys(counts)) {
+			t.Logf("libvirt logged %d times: %s", counts[text], text)
+		}
+	}
 }

@@ -35,6 +35,7 @@ var operations = []operation{
 	{"save", (*world).save},
 	{"migrate with shared disk", func(w *world) { w.migrateAndReturn(false) }},
 	{"migrate with local disk", func(w *world) { w.migrateAndReturn(true) }},
+	{"start on the other host", (*world).startElsewhere},
 
 	{"restore image", (*world).restoreImage},
 	{"clone image", (*world).cloneImage},
@@ -61,7 +62,8 @@ var operations = []operation{
 	{"kill QEMU", (*world).killQEMU},
 	{"kill libvirtd", (*world).killLibvirt},
 	{"kill Weir", (*world).killGateway},
-	{"change interval", func(w *world) { w.periodic = !w.periodic; w.protect() }},
+	{"pause", (*world).pause},
+	{"change interval", func(w *world) { w.periodic = periodicStretch; w.protect() }},
 	{"protect again", func(w *world) { w.start(); w.stopProtection(); w.protect() }},
 }
 
@@ -107,7 +109,8 @@ func (w *world) renewOverlay() {
 
 func (w *world) pull() {
 	w.runOnOverlay()
-	w.virsh("blockpull", system.name, "--wait")
+	// Like that of a real disk, the pull must outlast one monitor command. See "Administer a protected VM" in the manual.
+	w.virsh("blockpull", system.name, "--wait", "--bandwidth", "1")
 	w.chain = []string{w.top()}
 }
 
@@ -183,6 +186,21 @@ func (w *world) migrateAndReturn(copyDisk bool) {
 	w.settle()
 	w.migrate(w.home, copyDisk)
 	w.other.Virsh(w.t, "undefine", w.domain.Name)
+}
+
+// startElsewhere shuts the VM down, and runs it for a while on the other host, which shares its images.
+func (w *world) startElsewhere() {
+	w.stop()
+	w.unplug()
+	w.passTime()
+	w.host = w.other
+	w.define()
+	w.start()
+	w.settle()
+	w.stop()
+	w.virsh("undefine")
+	w.host = w.home
+	w.start()
 }
 
 func (w *world) migrate(to *virttest.Daemon, copyDisk bool) {

@@ -23,7 +23,7 @@ type protection struct {
 	gateway  *harness.Daemon
 	old      bool // the binary is release 0.3.0, which has neither weir protect pause nor --exclude
 	machine  string
-	periodic bool // rounds follow each other closely; otherwise they run only on request
+	periodic int // for this many operations, rounds follow each other closely; otherwise they run only on request
 
 	requests  int
 	racing    chan requested // receives the result of the request that race has made; nil if there is none
@@ -34,6 +34,9 @@ type protection struct {
 	reached int    // the index of its state
 }
 
+// periodicStretch is short, because back-to-back rounds take most of the processor time.
+const periodicStretch = 5
+
 // requested is the result of a request for a recovery point.
 type requested struct {
 	from  int // the index of the newest recorded state before the request
@@ -43,7 +46,7 @@ type requested struct {
 }
 
 func (w *world) startGateway() {
-	if w.periodic = w.coin(); *unprotected {
+	if w.periodic = w.rand.IntN(periodicStretch); *unprotected {
 		return
 	}
 	binary, err := harness.Build(w.t.Context())
@@ -90,7 +93,7 @@ func (w *world) protect() {
 		return
 	}
 	args := []string{w.domain.Name, "--as", w.machine, "--every", "1h"}
-	if w.periodic {
+	if w.periodic > 0 {
 		args[len(args)-1] = "500ms"
 	}
 	if !w.old {
@@ -153,6 +156,27 @@ func (w *world) whilePaused(command func() error) error {
 	return command()
 }
 
+// pause checks that a pause frees the VM and stops the rounds, also if the gateway is killed meanwhile.
+func (w *world) pause() {
+	w.start()
+	kill := w.coin()
+	if *unprotected || w.old {
+		return
+	}
+	w.must(w.whilePaused(func() error {
+		if kill {
+			w.killGateway()
+		}
+		if job := w.virsh("domjobinfo"); !strings.Contains(job, "None") {
+			return fmt.Errorf("the VM has a job during a pause: %s", job)
+		}
+		if r := <-w.request(0); r.err == nil {
+			return errors.New("a round has run during a pause")
+		}
+		return nil
+	}))
+}
+
 // request asks for a recovery point after a delay.
 func (w *world) request(delay time.Duration) chan requested {
 	w.requests++
@@ -206,7 +230,7 @@ func (w *world) settle() {
 	mayFail := w.host != w.home || !w.running && (w.unclear || w.second != nil && w.second.opaque)
 	testenv.Eventually(w.t, "protection resumes", func() error {
 		var r requested
-		if !w.periodic || mayFail {
+		if w.periodic == 0 || mayFail {
 			r = <-w.request(0)
 			w.checkRequested(r)
 		}
@@ -215,10 +239,7 @@ func (w *world) settle() {
 			return nil
 		}
 		p, err := client.Do(w.t.Context(), w.gateway.Client, calls.GetProtection, calls.OfMachine{Machine: w.machine})
-		if _, volume, advised := strings.Cut(p.Reason, "weir volume delete "); advised && strings.Contains(p.Reason, "no longer has disk") {
-			w.deleteVolume(p, strings.TrimSpace(volume))
-		}
-		if err == nil && mayFail && p.State != api.ProtectionActive && p.Reason != "" {
+		if err == nil && mayFail && r.err != nil && p.State != api.ProtectionActive && p.Reason != "" {
 			w.t.Logf("  %s: %s", p.State, p.Reason)
 			w.totals.reasons++
 			return nil
@@ -226,16 +247,6 @@ func (w *world) settle() {
 		time.Sleep(writeInterval)
 		return errors.Join(fmt.Errorf("NO POINT: the state is %s: %s", p.State, p.Reason), err, r.err)
 	})
-}
-
-// deleteVolume follows the advice for a disk that was unplugged after an interrupted round. The advice may be outdated.
-func (w *world) deleteVolume(p api.Protection, volume string) {
-	for _, d := range p.Disks {
-		if d.Volume == volume && w.now()[d.Name] == nil {
-			w.weir("volume", "delete", volume, "--yes")
-			w.totals.reasons++
-		}
-	}
 }
 
 // checkPoints checks the recovery points that are new since the previous call.
@@ -277,6 +288,9 @@ func (w *world) checkPoint(p api.Snapshot, from int) (state, int) {
 		}
 	}
 	index, err := w.guest.states().find(content, from)
+	if err == nil {
+		err = w.guest.states().checkRemoved(content)
+	}
 	if err != nil {
 		w.t.Fatalf("WRONG POINT %s@%d %s: %v", w.machine, p.Point.End, p.Name, errors.Join(err, w.compareImages()))
 	}

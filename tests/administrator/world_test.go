@@ -91,6 +91,12 @@ func (w *world) apply(o operation) {
 		w.must(w.compareImages())
 	}
 	w.passTime()
+	if w.periodic > 1 {
+		w.periodic--
+	} else if w.periodic == 1 {
+		w.periodic = 0
+		w.protect()
+	}
 	if w.t.Failed() {
 		w.t.FailNow()
 	}
