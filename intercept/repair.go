@@ -2,6 +2,7 @@ package intercept
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // A gateway asks these sources for a damaged block, in this order, and uses a copy only if it is provably right:
@@ -22,6 +24,7 @@ import (
 //  1. The partner of a pair has the same files, including writes that are not replicated. Every read of a log, a base or a shadow asks
 //     it through wal.MirroredFile.
 //  2. The provider has the last committed point. It is the RepairSource.
+//  3. A protected machine has the current content. Its next round reads the ranges that Volume.Unreadable lists.
 
 // RepairSource fills p with the content that a volume has at offset off in a committed point. It must be safe for concurrent use.
 type RepairSource func(ctx context.Context, point ident.Point, volume ident.VolumeID, p []byte, off int64) error
@@ -56,7 +59,7 @@ func (f *fetcher) fetch(point ident.Point, b *base, p []byte, off int64) (bool, 
 	ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 	defer cancel()
 	err := (*source)(ctx, point, b.id, p, off)
-	if err != nil {
+	if err != nil && !errors.Is(err, errkind.Damaged) { // a provider that reports damage is reachable
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.failed = time.Now()
@@ -123,7 +126,10 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 	from := offsets[0]
 	to := min(offsets[len(offsets)-1]+leaf.BlockSize, end)
 	good := make([]byte, alignUp(to)-from)
-	if ok, err := g.fetcher.fetch(point, b, good[:to-from], from); !ok {
+	if ok, err := g.fetcher.fetch(point, b, good[:to-from], from); errors.Is(err, errkind.Damaged) && len(offsets) > 1 {
+		half := len(offsets) / 2 // the provider may have lost only some of the blocks
+		return cmp.Or(v.restoreBlocks(offsets[:half], end, save), v.restoreBlocks(offsets[half:], end, save))
+	} else if !ok {
 		return err
 	}
 	b.writing.Lock()

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // inWorld runs fn on a group whose volume v is committed and destaged, and which repairs from the provider.
@@ -299,5 +300,25 @@ func TestCheckState(t *testing.T) {
 		if err := v.CheckState(t.Context()); !errors.Is(err, ErrStateDiffers) {
 			t.Errorf("got %v, want %v", err, ErrStateDiffers)
 		}
+	})
+}
+
+func TestRepairContinuesPastABlockThatTheProviderHasLost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, v *Volume) {
+		w.put(v, mib, w.random(3*leaf.BlockSize))
+		w.mustReplicate()
+		synctest.Wait()
+		raw, _ := baseNames(scenarioDir, v.id)
+		for i := range int64(3) {
+			must(t, w.disk.Corrupt(raw, mib+i*leaf.BlockSize, 1))
+		}
+		w.group.SetRepairSource(func(_ context.Context, _ ident.Point, _ ident.VolumeID, p []byte, off int64) error {
+			if off == mib {
+				return errkind.Damaged.Errorf("the block is lost")
+			}
+			copy(p, w.want["v"][off:])
+			return nil
+		})
+		w.expectUnreadable(v, target.Range{Off: mib, Len: leaf.BlockSize})
 	})
 }
