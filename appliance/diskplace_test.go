@@ -2,11 +2,9 @@ package appliance
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
@@ -62,10 +60,7 @@ func TestConfiguredDiskIsNotTakenBack(t *testing.T) {
 
 // A standby disk and a restore that would use the reserve are refused before they change anything.
 func TestCopiesThatDoNotFitAreRefused(t *testing.T) {
-	testenv.NeedRoot(t, "mount a small file system")
-	small, ctx, ok := t.TempDir(), t.Context(), ending(t, nil)
-	ok(nil, syscall.Mount("tmpfs", small, "tmpfs", 0, "size=300m"))
-	t.Cleanup(func() { _ = syscall.Unmount(small, syscall.MNT_DETACH) })
+	small, ctx, ok := mountMemory(t, "300m"), t.Context(), ending(t, nil)
 	nodeConfig, c := siteConfigs(t)
 	node := start(t, api.RoleProvider, nodeConfig)
 	defer stop(t, node)
@@ -75,9 +70,7 @@ func TestCopiesThatDoNotFitAreRefused(t *testing.T) {
 	ok(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 30}))
 	put(t, s, "v", noiseOf(1, 1<<20), 0)
 	ok(s.verifier.Wait(ctx, "v", quiet))
-	filler, err := os.Create(filepath.Join(small, "filler"))
-	ok(nil, err)
-	ok(nil, errors.Join(syscall.Fallocate(int(filler.Fd()), 0, 0, 200<<20), filler.Close()))
+	undo := fillToReserve(t, small)
 
 	add := api.DiskAdd{Volume: "v", Kind: "raw", Place: filepath.Join(small, "v.img")}
 	for want, err := range map[string]error{
@@ -88,7 +81,7 @@ func TestCopiesThatDoNotFitAreRefused(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	ok(nil, os.Remove(filler.Name()))
+	undo()
 	ok(s.standbyDisks.AddDisk(ctx, add))
 	ok(nil, restoreGroup(t, s, api.DefaultGroup, s.main().Path.ID().String()))
 }

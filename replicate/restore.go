@@ -83,7 +83,7 @@ func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
 	s := NewIncrementalRestore(opt)
 	defer s.Close()
 	s.skipDamage = true
-	if err := opt.checkSpaceForHead(ctx); err != nil {
+	if err := opt.CheckSpaceForHead(ctx); err != nil {
 		return Filled{}, err
 	}
 	return s.Finish(ctx, ident.UUID{})

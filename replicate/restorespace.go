@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// checkSpaceForHead refuses a restore that does not fit, before it fences the group's gateway. It passes if the provider does not
+// CheckSpaceForHead refuses a restore that does not fit, before it fences the group's gateway. It passes if the provider does not
 // describe the group until it is taken.
-func (opt *RestoreOptions) checkSpaceForHead(ctx context.Context) error {
+func (opt *RestoreOptions) CheckSpaceForHead(ctx context.Context) error {
 	remote, ok := opt.Content.(*Remote)
 	if !ok || opt.CheckSpace == nil {
 		return nil

@@ -30,9 +30,9 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 		r.Points = slices.DeleteFunc(r.Points, func(p *rpc.PointInfo) bool { return hidden(p.GetPoint()) })
 	case *rpc.DisksReply:
 		r.Disks = slices.DeleteFunc(r.Disks, func(d *rpc.DiskStatus) bool { return hidden(d.GetDisk()) })
-		// An existing file may be another gateway's disk. Its space then counts as unknown, and a fill still stops at the reserve.
+		// An existing file may be another gateway's disk. The space in use on its file system is an upper bound that reveals nothing.
 		if p := r.Place; p.GetAllocated() != 0 {
-			r.Place = &rpc.Place{Use: p.Use, Error: p.Error}
+			r.Place = &rpc.Place{Use: p.Use, Error: p.Error, Size: p.Size, Free: p.Free, Allocated: p.Size - p.Free}
 		}
 	case *rpc.PinsReply:
 		r.Pins = slices.DeleteFunc(r.Pins, func(p *rpc.Pin) bool { return p.GetOwner() != gateway.String() && hidden(p.GetPoint()) })

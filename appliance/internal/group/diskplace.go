@@ -34,8 +34,12 @@ func (g *Group) checkPlace(ctx context.Context, v *intercept.Volume, d *rpc.Disk
 	if v.Size() <= space.Available() {
 		return nil
 	}
-	if err := space.Check("the standby disk", dataBytes(v)-place.GetAllocated()); err != nil {
+	need := dataBytes(v)
+	if err := space.Check("the standby disk", need-place.GetAllocated()); err != nil {
 		return fmt.Errorf("%w: the disk was not added: %w", api.ErrConflict, err)
+	}
+	if err := space.Check("the standby disk", need); err != nil { // a gateway learns only an upper bound of what the file occupies
+		g.Event("warning", "disk.space", fmt.Sprintf("the first fill stops at the reserve, unless the existing file already occupies enough space: %v", err))
 	}
 	return nil
 }

@@ -13,13 +13,14 @@ import (
 
 	"github.com/weirstor/weir/intercept/diskimage"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target"
 )
 
 const (
 	spoolChunk = 64 << 10  // unit in which space is freed, in bytes
 	spoolLag   = 512       // chunks kept after being read, because reads of compressed clusters overlap
-	spoolSpare = 256 << 20 // bytes of free space to leave for the writes of hosts
+	spoolSpare = 256 << 20 // least number of bytes to leave free for the writes of hosts
 )
 
 // spool holds an image that was unpacked from an archive, because reading an image needs random access. It is an
@@ -65,9 +66,9 @@ func unpackInto(ctx context.Context, f *os.File, open func() (io.ReadCloser, err
 	for ctx.Err() == nil {
 		n, end := fill(r, buf)
 		if !leaf.IsZero(buf[:n]) {
-			var st unix.Statfs_t
-			if unix.Fstatfs(int(f.Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) < spoolSpare {
-				return 0, fmt.Errorf("%w: %d bytes are unpacked, and %d must stay free", target.ErrNoSpace, size, spoolSpare)
+			space := reserve.Measure(f.Name())
+			if spare := max(spoolSpare, space.Reserve()); space.Size > 0 && space.Free-int64(n) < spare {
+				return 0, fmt.Errorf("%w: %d bytes are unpacked, and %d must stay free", target.ErrNoSpace, size, spare)
 			}
 			if _, err := f.WriteAt(buf[:n], size); err != nil {
 				return 0, err

@@ -190,6 +190,10 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	} else if heldByNobody(g, h) && !in.Lost {
 		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyHoldsAction(g.Name))
 	}
+	opt := replicate.RestoreOptions{Group: from, Content: g.Remote, Dir: g.Home.RestoringDir(), CheckSpace: spaceCheck(g.Home)}
+	if err := opt.CheckSpaceForHead(ctx); err != nil {
+		return api.Failback{}, fmt.Errorf("%w: the failback was not started: %w", api.ErrConflict, err)
+	}
 	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
 	}

@@ -221,7 +221,13 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 
 // spaceCheck returns the check that keeps a restore out of the reserve of the gateway's file system.
 func spaceCheck(home *group.Home) func(n int64) error {
-	return func(n int64) error { return reserve.Measure(home.RestoringDir()).Check("the restore", n) }
+	return func(n int64) error {
+		space := reserve.Measure(home.RestoringDir())
+		if free, ok := home.Proc.Files.FS().Free(filepath.Dir(home.RestoringDir())); ok { // in a pair, that of the fuller disk
+			space.Free = min(space.Free, free)
+		}
+		return space.Check("the restore", n)
+	}
 }
 
 // prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which
