@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -68,10 +69,23 @@ func (s *stacks) roundEnds() roundEnds {
 	return s.rounds
 }
 
+// NeedsRounds reports whether the group has replicated in rounds before, and SetRounds has not been called since it was opened. Next
+// could then hand out part of a round.
+func (g *Group) NeedsRounds() bool { return g.ledger.inRounds() && !g.stacks.roundEnds().on }
+
+func (lg *ledger) inRounds() bool {
+	lg.Lock()
+	defer lg.Unlock()
+	return lg.state.InRounds
+}
+
 // SetRounds makes the group replicate in rounds until it is closed. The setting is not persistent: after a restart it must be set
 // again before the first call of Next. No write may be in progress. Unless the log ends with a sealed round, a round counts as open.
 // moment is the time of the last sealed round, or zero.
 func (g *Group) SetRounds(r Rounds, moment time.Time) {
+	if !g.ledger.inRounds() {
+		_ = g.ledger.update(func(s *checkpoint.State) { s.InRounds = true }) // an error fails the group, which then accepts no round
+	}
 	s := g.sealer
 	s.Lock()
 	defer s.Unlock()

@@ -60,6 +60,8 @@ type State struct {
 	NextShadow uint32   // ID of the next shadow
 	Shadows    []Shadow // sorted by End; none ends before Committed
 
+	InRounds bool // the volumes are consistent only at the end of a round; stored in the header of the slot
+
 	// Tables and Maps list the files that must exist, and identify their content.
 	Tables []Table
 	Maps   []Map

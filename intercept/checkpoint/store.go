@@ -27,6 +27,7 @@ const (
 	offCRC        = 12
 	offGeneration = 16
 	offLength     = 24
+	offInRounds   = 32
 )
 
 // Store is an open checkpoint file and its backup. Only NoteSynced is safe for concurrent use.
@@ -224,6 +225,7 @@ func DecodeSlot(b []byte) (State, error) {
 		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, Version)
 	}
 	s, err := decode(b[HeaderBytes:], version)
+	s.InRounds = b[offInRounds] != 0
 	if err == nil && s.Generation != le.Uint64(b[offGeneration:]) {
 		err = fmt.Errorf("%w: generation %d, header says otherwise", ErrCorrupt, s.Generation)
 	}
@@ -262,6 +264,9 @@ func (st *Store) writeSlot(s *State) ([]byte, error) {
 	le.PutUint32(b[offVersion:], Version)
 	le.PutUint64(b[offGeneration:], s.Generation)
 	le.PutUint64(b[offLength:], uint64(len(content)))
+	if s.InRounds {
+		b[offInRounds] = 1
+	}
 	le.PutUint32(b[offCRC:], slotCRC(b))
 	st.reserve(len(b))
 	if _, err := st.file.WriteAt(b, int64(s.Generation&1)*SlotBytes); err != nil {

@@ -59,6 +59,12 @@ type record struct {
 
 func rulesIn(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, rulesFile)) }
 
+// Missing reports whether dir has neither file of the rules.
+func Missing(dir string) bool {
+	_, err := rulesIn(dir).Read()
+	return errors.Is(err, os.ErrNotExist)
+}
+
 // load calls read, and decodes the rules at path.
 func load(path recordfile.File, read func(recordfile.File) ([]byte, error), key cipher.AEAD) (map[ident.UUID]record, error) {
 	b, err := read(path)
@@ -144,6 +150,9 @@ func (t *Table) save(records map[ident.UUID]record) error {
 	}
 	if err := t.write(rulesIn(t.dir), t.files, f); err != nil {
 		return fmt.Errorf("access rules: %w", err)
+	}
+	if t.AfterStore != nil {
+		t.AfterStore()
 	}
 	return nil
 }

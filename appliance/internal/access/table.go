@@ -28,6 +28,9 @@ const (
 
 // Table holds the rules of all volumes and the sessions of attached clients. It is safe for concurrent use.
 type Table struct {
+	// AfterStore, unless nil, is called each time the rules have been written. It must be set before the table is shared.
+	AfterStore func()
+
 	files durable.Files
 	dir   string
 	key   cipher.AEAD
@@ -84,7 +87,7 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 	}
 	if errors.Is(err, ErrKey) || errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w. The data of the volumes is not affected. Restore %s and %s from a backup of the configuration. Without one, "+
-			"move the directory %s away, start, and set the access rules again at once, because until then they restrict nobody",
+			"move the directory %s away, start, and follow the instructions to continue without access rules",
 			err, filepath.Join(dir, keyFile), filepath.Join(dir, rulesFile), dir)
 	}
 	if err != nil {

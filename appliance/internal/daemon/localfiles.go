@@ -19,7 +19,7 @@ var localFiles = []string{
 	"lost+found", // if the data directory is the root of a file system
 
 	"import-*", ".weir-doctor-*", // temporary files
-	"groups/*/accept-loss", "groups/*/start-empty", // created by the administrator for one start
+	"groups/*/accept-loss", "groups/*/start-empty", "access/start-empty", // created by the administrator for one start
 	"vms/*/lock", "vms/*/frozen", // refer to processes on this machine
 	"vms/*/host", // tells the machines of a pair apart
 }

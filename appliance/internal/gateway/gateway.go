@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -113,6 +114,9 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 			g.Gate.Watch(func() []gate.Op { return gw.groups.UnfinishedMoves(g) })
 			errs[i] = protection.Resume(g)
 		}
+		if errs[i] == nil && g.Path.NeedsRounds() {
+			errs[i] = errProtectionLost(g)
+		}
 		if errs[i] == nil {
 			errs[i] = g.Start(ctx, migration.Resume, restore.ResumeFailback, protection.Watch)
 		}
@@ -130,6 +134,12 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 		errs[i] = fmt.Errorf("group %s: %w", entries[i].Name, errs[i])
 	})
 	return errors.Join(errs...)
+}
+
+func errProtectionLost(g *group.Group) error {
+	return api.Advise(fmt.Errorf("the group is the copy of a protected machine, but protection.json and its backup are missing in %s", g.Home.Dir()), "%s",
+		api.Step("the recovery points are not affected, but the volumes may hold part of a round. Put back the files if you can. "+
+			"Otherwise run this command, and then protect the machine again with --reuse", "weir group restore "+shell.Word(g.Name)))
 }
 
 // enter registers work on an entry, which the caller ends with working.Done. It returns false if the gateway is stopping.

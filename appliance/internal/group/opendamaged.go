@@ -2,10 +2,12 @@ package group
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -63,4 +65,33 @@ func (g *Shared) openFile() (*Stored[GatewayFile], error) {
 			"Restore the file from a backup of the configuration and restart; or "+takeOver)
 	}
 	return file, err
+}
+
+// openAccess opens the access rules. It fails if they are lost, because every host could then attach every volume.
+func (g *Shared) openAccess() (*access.Table, error) {
+	dir := filepath.Join(g.Proc.Config.Data, "access")
+	marker, missing := filepath.Join(dir, startEmptyName), access.Missing(dir)
+	if confirmed, _ := daemon.Exists(marker); missing && g.File.Get().HasAccessRules && !confirmed {
+		return nil, errors.Join(api.Advise(fmt.Errorf("the access rules in %s are missing", dir), "%s",
+			api.Step("the data of the volumes is not affected. Put back the directory, or restore it from a backup of the configuration. Otherwise run "+
+				"this command, start, and set the rules again at once, because until then every host may attach every volume", "touch "+shell.Word(marker))),
+			g.Proc.Files.MkdirAll(dir))
+	}
+	table, err := access.Open(g.Proc.Files, dir, g.reportRepair)
+	if err != nil {
+		return nil, err
+	}
+	g.noteAccessRules(!missing)
+	table.AfterStore = func() { g.noteAccessRules(true) }
+	return table, g.Proc.Files.Remove(marker)
+}
+
+// noteAccessRules only logs a failure, because a gateway must start on a full disk. The next start tries again.
+func (g *Shared) noteAccessRules(exist bool) {
+	if g.File.Get().HasAccessRules == exist {
+		return
+	}
+	if err := g.File.Change(func(f *GatewayFile) { f.HasAccessRules = exist }); err != nil {
+		g.Proc.Log.Warn("cannot record whether the gateway has access rules", "error", err)
+	}
 }

@@ -28,6 +28,8 @@ type GatewayFile struct {
 	Writes      map[ident.UUID]config.Writes      `json:"writes,omitempty"`      // per-volume overrides
 	Modes       map[ident.UUID]json.RawMessage    `json:"modes,omitempty"`       // by volume: the mode pages that iSCSI initiators have set
 
+	HasAccessRules bool `json:"has_access_rules,omitempty"` // tells lost access rules from rules that were never set
+
 	DeletedVolumes []string `json:"deleted_volumes,omitempty"` // names that the configuration still has, and that an operator has deleted
 
 	// Unrestored lists the cluster's groups whose restore has failed or was canceled. This gateway may hold such a group in the cluster

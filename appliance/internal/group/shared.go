@@ -66,7 +66,7 @@ func (g *Shared) Open() (err error) {
 		return err
 	}
 	g.GatewayID = g.File.Get().ID
-	if g.Access, err = access.Open(g.Proc.Files, filepath.Join(g.Proc.Config.Data, "access"), g.reportRepair); err != nil {
+	if g.Access, err = g.openAccess(); err != nil {
 		return err
 	}
 	if g.Reservations, err = openReservations(g.Proc.Files, filepath.Join(g.Proc.Config.Data, "reservations")); err != nil {
