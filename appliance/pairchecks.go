@@ -32,20 +32,13 @@ func (s pairedGateway) FailedGroups() (dirs []string) {
 	return dirs
 }
 
-// CheckFiles implements pair.Gateway.
-func (s pairedGateway) CheckFiles() error {
-	for _, g := range s.groups.Serving() {
-		var missing string
-		_ = g.WhileOpen(context.Background(), func(context.Context) error { // a group that is closing may remove its files
-			missing = g.Path.MissingFile()
-			return nil
-		})
-		if missing != "" {
-			return fmt.Errorf("%s is missing", missing)
-		}
-	}
-	return pairing.CheckCertificate(s.proc.Config)
+// DamagedClones implements pair.Gateway.
+func (s pairedGateway) DamagedClones(ctx context.Context, scrub bool) ([]string, error) {
+	return s.clones.DamagedFiles(ctx, scrub)
 }
+
+// CheckCertificate implements pair.Gateway.
+func (s pairedGateway) CheckCertificate() error { return pairing.CheckCertificate(s.proc.Config) }
 
 // CheckLogs implements pair.Gateway.
 func (s pairedGateway) CheckLogs(ctx context.Context) error {

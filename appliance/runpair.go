@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"path/filepath"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -16,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/pair"
 	"github.com/weirstor/weir/appliance/pair/link"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
 // PairJoined is the result of JoinPair.
@@ -151,7 +153,8 @@ func (s *System) startSecondary() error {
 // isSocketActivated is evaluated at the start of the process, because taking the sockets clears the variable.
 var isSocketActivated = os.Getenv("LISTEN_FDS") != ""
 
-// checkPairStart refuses to start a member of a pair with settings that a pair does not support, or without its supervisor.
+// checkPairStart refuses to start a member of a pair with settings that a pair does not support, or without its supervisor or
+// its identity.
 func checkPairStart(role api.Role, cfg config.Config, l restartState) error {
 	if l.supervisor == nil && InPair(cfg.Data) {
 		return obstacle{cfg.Data + " belongs to a pair of gateways, and its partner may have newer data", "start it with weir gateway"}
@@ -161,6 +164,11 @@ func checkPairStart(role api.Role, cfg config.Config, l restartState) error {
 	}
 	if err := joinObstacles(PairConfigObstacles(role, cfg)); err != nil || l.turn == nil {
 		return err
+	}
+	identity := recordfile.File(filepath.Join(cfg.Data, "gateway.json"))
+	if _, err := identity.Read(); l.turn.Primary && errors.Is(err, os.ErrNotExist) { // a new identity would replace the partner's
+		return api.Advise(fmt.Errorf("%s and its backup are missing", identity),
+			"the data of the volumes is not affected. Start the other gateway of the pair, or copy the file from there")
 	}
 	return checkPairListeners(cfg, l.turn.Address)
 }

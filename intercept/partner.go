@@ -3,11 +3,9 @@ package intercept
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"path/filepath"
-	"slices"
+	"strings"
 
-	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
 )
@@ -51,9 +49,12 @@ func (b *base) repairFromPartner(off int64, n int) bool {
 	return true
 }
 
-// CheckLog reads all writes that are not destaged, which repairs the damaged ones from the partner. A pair calls it before a resync
-// overwrites the partner's log.
+// CheckLog reads all writes that are not destaged, which repairs the damaged ones from the partner. It saves the records that only the
+// partner has. A pair calls it before a resync overwrites the partner's log.
 func (g *Group) CheckLog(ctx context.Context) error {
+	if err := g.log.SaveDropped(); err != nil {
+		return err
+	}
 	st := g.stacks.pin()
 	defer g.stacks.unpin(st)
 	buf := make([]byte, repairStep)
@@ -77,12 +78,28 @@ func (g *Group) CheckLog(ctx context.Context) error {
 }
 
 // CheckFile verifies n bytes at off of the named file in the group's directory, which repairs damaged blocks from the partner. A pair
-// calls it before a resync overwrites that range. It ignores files other than the content of bases and shadows.
+// calls it where the copies differ. It ignores files other than log segments, bases, shadows and their leaf tables.
 func (g *Group) CheckFile(name string, off, n int64) {
-	b := g.contentFiles()[filepath.Join(g.dir.path, name)]
-	if b == nil {
-		return
+	path := filepath.Join(g.dir.path, name)
+	if isSegment(name) {
+		defer g.stacks.unpin(g.stacks.pin())
+		g.log.RepairHeaders(path, off, n)
+	} else if b := g.contentFiles()[path]; b != nil {
+		b.checkContent(off, n)
+	} else if b := g.contentFiles()[strings.TrimSuffix(path, leafSuffix)+rawSuffix]; b != nil {
+		b.checkLeaves(off, n)
 	}
+}
+
+func (b *base) checkLeaves(off, n int64) {
+	for end := off + n; off < end; off = alignUp(off + 1) {
+		b.writing.Lock()
+		_ = b.leaves.RepairFromPartner(off, b.hashBlocks) // the comparison reports what still differs
+		b.writing.Unlock()
+	}
+}
+
+func (b *base) checkContent(off, n int64) {
 	buf := make([]byte, min(n, baseReadMax))
 	for end := off + n; off < end; {
 		p := buf[:min(end-off, baseReadMax-off%baseReadMax)]
@@ -107,24 +124,4 @@ func (g *Group) contentFiles() map[string]*base {
 		s.mu.Unlock()
 	}
 	return files
-}
-
-// MissingFile returns the path of a file that the open group uses, and that is no longer in its directory, or "" if there is none.
-func (g *Group) MissingFile() string {
-	for _, path := range g.essentialFiles() {
-		if _, err := g.dir.fs.Stat(path); errors.Is(err, fs.ErrNotExist) && slices.Contains(g.essentialFiles(), path) {
-			return path
-		}
-	}
-	return ""
-}
-
-// essentialFiles lists the files of the current content. The group removes a file only after it has left this list.
-func (g *Group) essentialFiles() []string {
-	paths := append(g.log.Files(), filepath.Join(g.dir.path, checkpoint.FileName))
-	for _, v := range g.Volumes() {
-		raw, leaves := baseNames(g.dir.path, v.id)
-		paths = append(paths, raw, leaves)
-	}
-	return paths
 }

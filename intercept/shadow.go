@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/wal"
 	"github.com/weirstor/weir/target"
 )
 
@@ -83,6 +84,9 @@ func (s *shadow) open(dir *groupDir, st *checkpoint.State, info *checkpoint.Volu
 	if errors.Is(err, errLostTable) {
 		if err = b.putLeaves(dir.fs, leaves, emptyTable(leaf.DefaultBad)); err == nil {
 			dir.damage.repaired(leaves, "volume "+info.Name+" is compared with the provider to find the blocks that are not sent yet")
+			if f, ok := b.leafF.(wal.MirroredFile); ok && s.end > st.Committed.End { // the provider does not have this point
+				f.PostponeLoss(false)
+			}
 		}
 	}
 	if err != nil {

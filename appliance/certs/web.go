@@ -102,6 +102,12 @@ func WebFiles(dir string) (cert, key string) {
 // isGenerated reports whether makeWeb generated c. Only such a certificate may be replaced.
 func isGenerated(c *x509.Certificate) bool { return c.Subject.CommonName == webSubject }
 
+// CheckWeb returns an error if dir has no usable server certificate. It changes no file.
+func CheckWeb(dir string) error {
+	_, err := readWeb(dir)
+	return err
+}
+
 func readWeb(dir string) (*Web, error) {
 	chain, err := textfile.Read(filepath.Join(dir, webCertFile))
 	if err != nil {

@@ -74,11 +74,11 @@ func (s *Supervisor) resync(ctx context.Context, run *mirrorRun, g Gateway, conn
 	l, err := run.fs.Attach(conns)
 	if err == nil {
 		run.link.Store(l)
-		err = s.rescue(ctx, l, g)
+		err = s.rescue(ctx, l, g, full)
 	}
 	if err == nil {
-		err = l.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: s.opt.ResyncRate}, UseMap: !full,
-			BeforeOverwrite: func(path string, off, n int64) error { return g.CheckRange(ctx, path, off, n) }})
+		check := func(path string, off, n int64) error { return g.CheckRange(ctx, path, off, n) }
+		err = l.Resync(ctx, mirror.ResyncOptions{ScanOptions: mirror.ScanOptions{Rate: s.opt.ResyncRate, Check: check}, UseMap: !full})
 		s.copiedBytes.Add(l.Stats().Resync.CopiedBytes)
 	}
 	if err != nil {

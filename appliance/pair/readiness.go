@@ -53,10 +53,17 @@ func (s *Supervisor) checkStart() {
 
 // checkFiles returns an error if the running gateway of the turn has lost a file.
 func (s *Supervisor) checkFiles(t *Turn) error {
-	if !t.isStarted() || t.gateway.CheckFiles() == nil || backoff.Sleep(s.ctx, confirmPause) != nil {
+	if !t.isStarted() || t.checkFiles() == nil || backoff.Sleep(s.ctx, confirmPause) != nil {
 		return nil
 	}
-	return t.gateway.CheckFiles()
+	return t.checkFiles()
+}
+
+func (t *Turn) checkFiles() error {
+	if path := t.fs.LostFile(); path != "" {
+		return fmt.Errorf("%s is missing", path)
+	}
+	return t.gateway.CheckCertificate()
 }
 
 // yieldIfDamaged returns an error if this primary has lost a file. It then switches to the secondary, whose resync restores the file.

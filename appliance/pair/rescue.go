@@ -16,14 +16,21 @@ import (
 
 const (
 	lossWait        = 5 * time.Minute // how long a damaged block waits for the partner, which is enough for a reboot
-	attachWait      = 5 * time.Second // how long after a takeover a damaged read waits for the mirror
 	repairEventsGap = time.Minute     // between two events about the same file
 	lostMax         = 32              // entries of state.Lost, which must fit the state file
 )
 
 // rescue runs before a resync changes the secondary. It fetches or sets aside the data that only the secondary still has.
-func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway) error {
+func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway, full bool) error {
 	if err := g.CheckLogs(ctx); err != nil {
+		return err
+	}
+	missing, err := l.Rescue(s.saveFile)
+	if err != nil {
+		return err
+	}
+	clones, err := g.DamagedClones(ctx, full)
+	if err != nil {
 		return err
 	}
 	st := s.seen.Load().state
@@ -31,7 +38,7 @@ func (s *Supervisor) rescue(ctx context.Context, l *mirror.Link, g Gateway) erro
 	if err != nil {
 		return err
 	}
-	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(lost, g.FailedGroups())))) {
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(lost, missing, clones, g.FailedGroups())))) {
 		kept, err := l.Keep(dir)
 		if err != nil {
 			return err
@@ -101,16 +108,6 @@ func (s *Supervisor) postponeLoss(path string, canWait bool) bool {
 	}
 	s.noteLost(dir)
 	return false
-}
-
-// awaitMirror implements mirror.Options.AwaitLink. Hosts reconnect after a switch before the former primary is attached.
-func (s *Supervisor) awaitMirror() {
-	for ; ; time.Sleep(leasePoll) {
-		seen := s.seen.Load()
-		if seen.session == nil || seen.mirror != nil && seen.mirror.link.Load() != nil || !seen.turn.isStarted() || time.Since(seen.turn.startedAt) > attachWait {
-			return
-		}
-	}
 }
 
 // repairReporter returns a function for mirror.Options.Repaired.

@@ -28,6 +28,8 @@ type message struct {
 	Handover bool          `json:"handover,omitempty"` // the primary is about to close the data connections, and to yield
 	Beat     time.Duration `json:"beat,omitempty"`     // the sender's clock, which the receiver sends back as Echo
 	Echo     time.Duration `json:"echo,omitempty"`
+	Read     *readRequest  `json:"read,omitempty"`
+	Data     *readReply    `json:"data,omitempty"`
 }
 
 // hello describes a member. It is repeated, because hooks can change while the gateway runs.
@@ -67,6 +69,10 @@ type session struct {
 	handover  atomic.Bool
 	echoed    atomic.Int64 // when the latest answered heartbeat was sent, on the clock of sinceBoot
 	roundTrip atomic.Int64
+
+	reading sync.Mutex // held from a readRequest to its reply
+	reads   chan *readRequest
+	replies chan *readReply
 
 	lastBeat time.Time // when the latest heartbeat arrived; belongs to receive until that has returned
 	spent    bool      // the mirror has used the data connections; guarded by the Supervisor's mutex
@@ -129,6 +135,8 @@ func (c *session) receive(received func(vote.Status)) {
 		storeIfSet(&c.hello, m.Hello)
 		storeIfSet(&c.report, m.Report)
 		storeIfSet(&c.hosts, m.Hosts)
+		offer(c.reads, m.Read)
+		offer(c.replies, m.Data)
 		if m.Handover {
 			c.handover.Store(true)
 		}
@@ -158,7 +166,8 @@ func storeIfSet[T any](p *atomic.Pointer[T], v *T) {
 
 // runSession runs a link until it breaks, and returns the reason. It first breaks the previous link, which the partner has given up.
 func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
-	c := &session{link: l, partner: partner, timeout: s.opt.Timeout, inbox: make(chan func(), inboxMax), broken: make(chan struct{}), ended: make(chan struct{})}
+	c := &session{link: l, partner: partner, timeout: s.opt.Timeout, inbox: make(chan func(), inboxMax), broken: make(chan struct{}), ended: make(chan struct{}),
+		reads: make(chan *readRequest, 1), replies: make(chan *readReply, 1)}
 	defer close(c.ended)
 	if old := s.newest.Swap(c); old != nil {
 		old.fail(errReplaced)
@@ -170,6 +179,7 @@ func (s *Supervisor) runSession(partner link.ID, l *link.Link) error {
 	})
 	s.tasks.Go(func() { s.sendBeats(c) })
 	s.tasks.Go(func() { s.sendHellos(c) })
+	s.tasks.Go(func() { s.answerReads(c) })
 
 	s.inSession.Lock()
 	defer s.inSession.Unlock()

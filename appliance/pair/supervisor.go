@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/pair/address"
 	"github.com/weirstor/weir/appliance/pair/vote"
+	"github.com/weirstor/weir/intercept/mirror"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -26,7 +27,8 @@ type Options struct {
 	Certs     func() string          // returns the directory of the gateway's certificate, which a secondary's first resync can change
 	Providers []string               // may be empty
 
-	Groups string // the directory of the groups, relative to Data
+	Groups string                         // the directory of the groups, relative to Data
+	Guard  func(name string) mirror.Guard // says how a file of the data directory is protected from a resync
 	// CheckStart returns the reason why the secondary could not start a gateway, as far as that is known without a start.
 	CheckStart func() error
 

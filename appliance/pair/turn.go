@@ -29,8 +29,10 @@ type Gateway interface {
 
 	// FailedGroups returns the directories, relative to the data directory, of the groups that could not be opened.
 	FailedGroups() []string
-	// CheckFiles returns an error if a file that the running gateway has opened would be unusable at its next start.
-	CheckFiles() error
+	// DamagedClones returns the files, relative to the data directory, of the clones that have lost data. It can scrub them first.
+	DamagedClones(ctx context.Context, scrub bool) ([]string, error)
+	// CheckCertificate returns an error if the gateway's certificate would be unusable at its next start.
+	CheckCertificate() error
 	// CheckLogs verifies the write logs, and repairs them from the partner.
 	CheckLogs(context.Context) error
 	// CheckRange does the same for n bytes at off of a file, whose path is relative to the data directory.
@@ -50,9 +52,8 @@ type Turn struct {
 	end       func()
 	notBefore time.Time // the earliest time for the start
 
-	gateway        Gateway   // set before started is closed
-	startedAt      time.Time // likewise
-	releaseAddress func()    // guarded by the Supervisor's mutex
+	gateway        Gateway // set before started is closed
+	releaseAddress func()  // guarded by the Supervisor's mutex
 }
 
 // FS returns the file system through which a primary must change the data directory. It is nil for a secondary.
@@ -90,7 +91,7 @@ func (s *Supervisor) beginTurn(primary bool) {
 	t.end = sync.OnceFunc(func() { close(t.ended) })
 	if primary {
 		t.fs = mirror.New(vfs.OS{}, s.opt.Data, mirror.Options{Local: s.opt.IsLocal, DiskFailed: s.diskFailed, Timeout: mirrorTimeoutFactor * s.opt.Timeout,
-			AwaitLink: s.awaitMirror, Repaired: s.repairReporter(), PostponeLoss: s.postponeLoss})
+			ReadUnattached: s.readPartner, SaveDropped: s.saveDropped, Guard: s.opt.Guard, Repaired: s.repairReporter(), PostponeLoss: s.postponeLoss})
 		t.notBefore = time.Now().Add(min(time.Duration(max(s.failedStarts-1, 0))*time.Second, partnerWait))
 	}
 	s.turn = t
@@ -133,7 +134,6 @@ func (s *Supervisor) Started(t *Turn, g Gateway) error {
 		s.noteLost(g.FailedGroups()...)
 		s.run(s.machine.Opened())
 	}
-	t.startedAt = time.Now()
 	close(t.started)
 	return nil
 }

@@ -18,7 +18,8 @@ const (
 	progressInterval = time.Second / 4
 )
 
-// Verify compares both copies while hosts keep writing. If they differ, the next resync compares everything.
+// Verify compares both copies while hosts keep writing, and repairs the primary's blocks. If differences remain,
+// the next resync compares everything.
 func (s *Supervisor) Verify(ctx context.Context, report func(api.Progress)) (api.PairVerification, error) {
 	return s.verify(ctx, s.opt.ResyncRate, report)
 }
@@ -44,7 +45,10 @@ func (s *Supervisor) verify(ctx context.Context, rate int64, report func(api.Pro
 			report(api.Progress{What: "comparing the copies", Done: p.DoneBytes, Total: p.TotalBytes, Unit: "bytes"})
 		}
 	})
-	found, err := l.Verify(ctx, mirror.ScanOptions{Rate: rate})
+	found, err := l.Verify(ctx, mirror.ScanOptions{Rate: rate, Check: func(path string, off, n int64) error {
+		_ = seen.turn.gateway.CheckRange(ctx, path, off, n) // a group that is closing is only compared
+		return nil
+	}})
 	stop()
 	reporter.Wait()
 	if err != nil {

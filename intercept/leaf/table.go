@@ -185,6 +185,7 @@ func (t *Table) repairLocked(buf *[pageBytes]byte, page int64) error {
 	case !errors.Is(err, ErrTable):
 		return err
 	}
+	t.takeFromPartnerLocked(buf[:], off)
 	var leaves [SectorEntries]Leaf
 	for i := range pageSectors {
 		sector := buf[i*sectorBytes:][:sectorBytes]

@@ -25,8 +25,12 @@ type Options struct {
 	// DiskFailed is called when the local disk fails or hangs while the FS is paired. The link is already closed, and the failed call
 	// returns only after DiskFailed has. A full disk counts as a failure only if a sync reports it.
 	DiskFailed func(error)
-	// AwaitLink is called before damaged content is read from the secondary. It may wait briefly for an Attach that is about to happen.
-	AwaitLink func()
+	// ReadUnattached reads at most ReadMax bytes of the partner's copy while no link is attached, and reports whether it has answered.
+	ReadUnattached func(rel string, p []byte, off int64) bool
+	// SaveDropped implements wal.MirroredFS.
+	SaveDropped func(rel string, segment []byte, synced bool) error
+	// Guard says how Link.Rescue treats a path.
+	Guard func(rel string) Guard
 	// Repaired is called after each repair of a file from the secondary's copy.
 	Repaired func(rel string)
 	// PostponeLoss decides for wal.MirroredFile while the FS is enabled and not paired.
@@ -47,6 +51,7 @@ type FS struct {
 	opt     Options
 	names   pathLocks
 	tree    tree
+	own     ownChanges
 
 	enabled atomic.Bool
 	link    atomic.Pointer[Link] // stays set after a break, until syncs may return without the secondary
@@ -188,6 +193,8 @@ func (f *FS) Rename(from, to string) error {
 	}
 	f.tree.rename(source, target)
 	if enabled {
+		f.noteRemoved(source)
+		f.noteContent(target)
 		f.forward(opRename, source+"\x00"+target)
 		f.tree.markChanged(filepath.Dir(source))
 		f.tree.markReplaced(target)
@@ -207,6 +214,7 @@ func (f *FS) Remove(name string) error {
 	}
 	f.tree.remove(rel)
 	if f.enabled.Load() {
+		f.noteRemoved(rel)
 		f.forward(opRemove, rel)
 		f.tree.markChanged(filepath.Dir(rel))
 	}

@@ -15,7 +15,7 @@ func (e entry) isKept() bool { return strings.Contains(e.rel, keptMark) }
 
 // Keep protects the secondary's copy of a directory whose content the primary has lost. If that copy has any data that the primary's
 // lacks, Keep durably renames it, and returns the new path. No resync or verification considers that path. Keep must be called before
-// Resync.
+// Resync. If dir names a file, Keep compares only that file, and renames its directory.
 func (l *Link) Keep(dir string) (kept string, err error) {
 	all, err := l.list(l.slowTimeout())
 	if err != nil {
@@ -29,6 +29,9 @@ func (l *Link) Keep(dir string) (kept string, err error) {
 			return "", err
 		} else if !more {
 			continue
+		}
+		if e.rel == dir {
+			dir = filepath.Dir(dir)
 		}
 		kept = dir + keptMark + time.Now().UTC().Format("20060102-150405.000")
 		if _, err = l.call(message{op: opRename, payload: []byte(dir + "\x00" + kept)}, l.slowTimeout()); err == nil {

@@ -1,31 +1,83 @@
 package mirror
 
 import (
+	"os"
 	"slices"
 
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/wal"
 )
 
-var _ wal.MirroredFile = (*file)(nil)
+var (
+	_ wal.MirroredFS    = (*FS)(nil)
+	_ wal.MirroredFile  = (*file)(nil)
+	_ leaf.MirroredFile = (*file)(nil)
+)
 
-// ReadPartner implements wal.MirroredFile. It works from Attach on, so a secondary can be read before a resync overwrites it.
+// ReadMax is the most that one request reads of the partner's copy, in bytes.
+const ReadMax = 256 << 10
+
+// InPair implements wal.MirroredFS.
+func (f *FS) InPair() bool { return f.enabled.Load() }
+
+// ReadPartner implements wal.MirroredFS.
+func (f *FS) ReadPartner(name string, p []byte, off int64) bool {
+	rel, mirrored := f.relative(name)
+	return mirrored && f.readPartner(rel, p, off)
+}
+
+// ReadPartner implements wal.MirroredFile.
 func (f *file) ReadPartner(p []byte, off int64) bool {
-	if f.fs.opt.AwaitLink != nil && f.fs.enabled.Load() {
-		f.fs.opt.AwaitLink()
-	}
-	l := f.fs.link.Load()
 	rel, exists := f.fs.tree.path(f.node)
-	if l == nil || !exists || l.version.Load() < versionWithRead {
-		return false
+	return exists && f.fs.readPartner(rel, p, off)
+}
+
+func (f *FS) readPartner(rel string, p []byte, off int64) bool {
+	read := f.opt.ReadUnattached
+	if l := f.link.Load(); l != nil {
+		read = l.read
 	}
-	for part := range slices.Chunk(p, payloadMax) {
-		reply, err := l.call(message{op: opRead, off: off, n: int64(len(part)), payload: []byte(rel)}, l.timeout())
-		if err != nil || len(reply.payload) != len(part) {
+	for part := range slices.Chunk(p, ReadMax) {
+		if read == nil || !read(rel, part, off) {
 			return false
 		}
-		off += int64(copy(part, reply.payload))
+		off += int64(len(part))
 	}
 	return true
+}
+
+// read works from Attach on, so a secondary can be read before a resync overwrites it. A range that it cannot supply reads as zeroes.
+func (l *Link) read(rel string, p []byte, off int64) bool {
+	clear(p)
+	if l.version.Load() < versionWithRead {
+		return true
+	}
+	reply, err := l.call(message{op: opRead, off: off, n: int64(len(p)), payload: []byte(rel)}, l.timeout())
+	if err == nil {
+		copy(p, reply.payload)
+	}
+	return err == nil
+}
+
+// ReadInSync implements leaf.MirroredFile.
+func (f *file) ReadInSync(p []byte, off int64) bool {
+	f.inUse.RLock()
+	defer f.inUse.RUnlock()
+	l := f.fs.paired()
+	rel, exists := f.fs.tree.path(f.node)
+	if l == nil || !exists || f.closed {
+		return false
+	}
+	applied, _ := l.ask(f.node, message{op: opSize}, nil).await(l.timeout()) // the reply follows the file's queued writes
+	return applied != nil && l.read(rel, p, off)
+}
+
+// SaveDropped implements wal.MirroredFS.
+func (f *FS) SaveDropped(name string, segment []byte, synced bool) error {
+	if rel, mirrored := f.relative(name); mirrored && f.opt.SaveDropped != nil {
+		return f.opt.SaveDropped(rel, segment, synced)
+	}
+	return nil
 }
 
 // Repair implements wal.MirroredFile.
@@ -50,7 +102,25 @@ func (f *file) PostponeLoss(canWait bool) bool {
 func (s *server) read(name string, off, n int64) []byte {
 	s.hashing <- struct{}{}
 	defer func() { <-s.hashing }()
-	f, err := s.store.Open(name)
+	return readRange(s.store, name, off, n)
+}
+
+// Read answers the partner's Options.ReadUnattached from the directory dir. It returns nil for a range that is not mirrored or cannot be
+// read. local is as in Options.
+func Read(dir string, local func(rel string) bool, rel string, off, n int64) []byte {
+	if off < 0 || n < 0 || n > ReadMax || !(scope{isLocal: local}).mirrored(rel) {
+		return nil
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil
+	}
+	defer root.Close()
+	return readRange(rootStore{root}, rel, off, n)
+}
+
+func readRange(store Store, name string, off, n int64) []byte {
+	f, err := store.Open(name)
 	if err != nil {
 		return nil
 	}

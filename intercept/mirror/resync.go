@@ -21,9 +21,6 @@ type ResyncOptions struct {
 	// UseMap states that the secondary is the copy that was attached last, or the partner meant by Enable(true), and that nothing but
 	// this FS has changed it since. The resync then compares only the ranges in the dirty map, if the map is complete.
 	UseMap bool
-	// BeforeOverwrite, unless nil, is called before n bytes at off of the secondary's file are replaced or cut off. The file's owner can
-	// verify its own content, and repair it from the secondary. An error ends the resync. Calls are concurrent, and hold no locks.
-	BeforeOverwrite func(rel string, off, n int64) error
 }
 
 // Resync makes the secondary equal to the primary, while the primary is in use. It can be called once for each link. The secondary's
@@ -68,7 +65,6 @@ func (l *Link) catchUp(ctx context.Context, opt ResyncOptions, useMap bool) erro
 		return err
 	}
 	s := newScan(l, opt.ScanOptions, &l.resync)
-	s.beforeOverwrite = opt.BeforeOverwrite
 	if err := s.files(ctx, targets, s.repair); err != nil {
 		return err
 	}
@@ -230,10 +226,10 @@ func (s *scan) repair(ctx context.Context, t target, local vfs.File) error {
 	return cmp.Or(l.syncFile(t.node, local, l.slowTimeout()))
 }
 
-// announce calls ResyncOptions.BeforeOverwrite.
+// announce calls ScanOptions.Check.
 func (s *scan) announce(t target, r span) error {
-	if rel, exists := s.link.fs.tree.path(t.node); exists && s.beforeOverwrite != nil {
-		return s.beforeOverwrite(rel, r.off, r.end-r.off)
+	if rel, exists := s.link.fs.tree.path(t.node); exists && s.check != nil {
+		return s.check(rel, r.off, r.end-r.off)
 	}
 	return nil
 }

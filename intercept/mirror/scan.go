@@ -22,6 +22,9 @@ const (
 type ScanOptions struct {
 	// Rate limits the bytes per second that are read from each disk, and therefore also the bytes that are copied. 0 means no limit.
 	Rate int64
+	// Check, unless nil, is called for n bytes at off that seem to differ, before they are overwritten, cut off or reported. The file's
+	// owner can verify its own content, and repair it from the secondary. An error ends the comparison. Calls are concurrent, and hold no locks.
+	Check func(rel string, off, n int64) error
 }
 
 // Progress describes a resync or a verification.
@@ -49,15 +52,14 @@ type scan struct {
 	limiter  ratelimit.Limiter
 	progress *progress
 	slots    chan struct{}
-
-	beforeOverwrite func(rel string, off, n int64) error // of a resync; may be nil
+	check    func(rel string, off, n int64) error // may be nil
 }
 
 func newScan(l *Link, opt ScanOptions, p *progress) *scan {
 	for _, counter := range []*atomic.Int64{&p.total, &p.done, &p.read, &p.copied} {
 		counter.Store(0)
 	}
-	return &scan{link: l, limiter: ratelimit.New(opt.Rate), progress: p, slots: make(chan struct{}, scanChunks)}
+	return &scan{link: l, limiter: ratelimit.New(opt.Rate), progress: p, slots: make(chan struct{}, scanChunks), check: opt.Check}
 }
 
 // target is a file to compare. It holds a reference to its node.

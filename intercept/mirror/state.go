@@ -15,8 +15,12 @@ func (f *FS) Enable(equal bool) error {
 	if f.enabled.Load() {
 		return nil
 	}
-	if _, err := f.scope.walkPrimary(f.local); err != nil {
+	entries, err := f.scope.walkPrimary(f.local)
+	if err != nil {
 		return err
+	}
+	for _, e := range entries {
+		f.noteContent(e.rel)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

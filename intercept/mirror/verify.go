@@ -40,7 +40,7 @@ type verification struct {
 	report Report
 }
 
-// Verify compares the names, lengths and content of the two copies while the FS is paired and in use. It changes neither copy. A
+// Verify compares the names, lengths and content of the two copies while the FS is paired and in use. Only opt.Check changes them. A
 // resync without the dirty map removes the differences. Ending ctx leaves the link intact.
 func (l *Link) Verify(ctx context.Context, opt ScanOptions) (Report, error) {
 	if l.fs.paired() != l {
@@ -105,6 +105,9 @@ func (v *verification) file(ctx context.Context, t target, local vfs.File) error
 			v.add(d)
 		}
 	}
+	if err := v.announceTruncation(t); err != nil {
+		return err
+	}
 	var size int64
 	err := v.locked(t.node, message{op: opSize}, func(r fileRequest) error {
 		reply, err := r.await(l.timeout())
@@ -121,6 +124,9 @@ func (v *verification) file(ctx context.Context, t target, local vfs.File) error
 	}
 	return v.compare(ctx, t, local, size, func(suspects []span) error {
 		r := span{suspects[0].off, suspects[len(suspects)-1].end}
+		if err := v.announce(t, r); err != nil {
+			return err
+		}
 		return v.locked(t.node, hashRequest(r), func(request fileRequest) error {
 			spans, err := v.diff(request, local, r, l.timeout())
 			for _, s := range spans {

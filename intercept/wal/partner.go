@@ -1,9 +1,17 @@
 package wal
 
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/weirstor/weir/target/crc32c"
+)
+
 // MirroredFile is a file of which the other gateway of a pair may have a copy.
 type MirroredFile interface {
-	// ReadPartner fills p from the partner's copy, and reports whether that was possible. The copy may be outdated or damaged, so the
-	// caller must verify the result.
+	// ReadPartner fills p from the partner's copy, and reports whether the partner has answered. The copy may be outdated, damaged or
+	// missing, so the caller must verify the result.
 	ReadPartner(p []byte, off int64) bool
 	// Repair writes bytes from ReadPartner that the caller has verified. They become durable with the next sync.
 	Repair(p []byte, off int64) error
@@ -41,10 +49,55 @@ func (s *segment) repairFromPartner(off, payload, first, n int64) bool {
 	return true
 }
 
-// Files returns the paths of the segment files that a recovery would need.
-func (l *Log) Files() (paths []string) {
-	for _, s := range *l.live.Load() {
-		paths = append(paths, s.name)
+// RepairHeaders repairs from the partner everything but the payloads of writes in n bytes at off of a file, if that is a live segment.
+// The caller must keep the segment from being freed during the call.
+func (l *Log) RepairHeaders(name string, off, n int64) {
+	live := *l.live.Load()
+	i := slices.IndexFunc(live, func(s *segment) bool { return s.name == name })
+	if i < 0 {
+		return
 	}
-	return paths
+	s, page := live[i], make([]byte, PageBytes)
+	f, ok := s.file.(MirroredFile)
+	if !ok || !f.ReadPartner(page, 0) {
+		return
+	}
+	if h, err := DecodeHeader(page); err != nil || h.Incarnation != s.Incarnation {
+		return
+	}
+	repair := func(good []byte, at int64) {
+		ours := make([]byte, len(good))
+		if n, _ := s.file.ReadAt(ours, at); !bytes.Equal(ours[:n], good) {
+			_ = f.Repair(good, at) // the header file is the next resort
+		}
+	}
+	repair(page, 0)
+
+	margin := align(prefixBytes(s.Bytes), PageBytes) // a header can overlap either end of the range
+	l.mu.Lock()
+	from, to := max(align(off, recordAlign)-margin, PageBytes, s.before(l.mu.start)), min(off+n+margin, s.room)
+	l.mu.Unlock()
+	if s.cut > 0 {
+		to = min(to, s.cut)
+	}
+	theirs, written := make([]byte, max(to-from, 0)), l.Watermark()
+	if !f.ReadPartner(theirs, from) {
+		return
+	}
+	for at := int64(0); at+HeaderBytes <= int64(len(theirs)); {
+		b := theirs[at:]
+		rec, payload := parseHeader(b)
+		prefix := prefixBytes(payload)
+		if !rec.valid(payload) || rec.Seq > written || prefix > int64(len(b)) ||
+			binary.LittleEndian.Uint32(b[offCRC:]) != crc32c.Update(s.seed, b[offKind:prefix]) {
+			at += recordAlign
+			continue
+		}
+		if rec.Kind == KindWrite {
+			repair(b[:prefix], from+at)
+		} else if _, total, err := decodeRecord(b, s.seed); err == nil {
+			repair(b[:total], from+at)
+		}
+		at += RecordBytes(payload)
+	}
 }

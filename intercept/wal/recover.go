@@ -137,6 +137,8 @@ type recovery struct {
 	end    int64        // offset after the last valid record in the last segment of chain
 	synced ident.Seq    // highest sequence number known to have been durable
 	found  Recovered
+
+	extendedAt ident.Seq // the first record of the latest copy from the partner
 }
 
 // openFiles opens every segment file and reads its header from the disk.
@@ -279,7 +281,14 @@ func (r *recovery) replaySegment(s *segment) (*Record, error) {
 			if synced, err := r.wasSynced(s, cut); err != nil {
 				return nil, err
 			} else if !synced {
-				return nil, r.checkEnd(s, unreadable)
+				if err := r.checkEnd(s, unreadable); err != nil {
+					return nil, err
+				}
+				if extended, err := r.extendFromPartner(s); !extended {
+					return nil, err
+				}
+				off = r.end
+				continue
 			}
 			if errors.Is(err, errPayload) && rec.Kind == KindWrite {
 				rec.Damaged = true

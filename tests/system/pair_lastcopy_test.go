@@ -9,11 +9,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable/damagetest"
 	nbd "github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -141,6 +143,22 @@ func TestPairWithASecondaryThatCannotStart(t *testing.T) {
 	r.checkReplicationContinued()
 }
 
+//weir:full-only
+func TestPairKeepsItsIdentity(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	r.killBoth()
+	r.b.remove("gateway.json")
+	r.b.remove("gateway.json.backup")
+	r.b.start()
+	r.b.awaitProblem("gateway.json and its backup are missing")
+	r.a.start()
+	r.fillVolume(1)
+	r.checkProviderCatchesUp()
+}
+
 // A group that both gateways have lost does not stop the others. If only the primary has lost it, and has served hosts since, the
 // resync keeps the secondary's copy, and the runbook's steps bring it back.
 //
@@ -213,6 +231,55 @@ func TestPairRepairsFromThePartner(t *testing.T) {
 	r.paired()
 	r.checkVolume(want)
 	r.checkProviderCatchesUp()
+}
+
+// The gateway that takes over has lost the end of its log, a whole group with its record, and a block of a clone. Its partner is off,
+// so it cannot know. The resync keeps the partner's copies.
+//
+//weir:full-only
+func TestPairKeepsWhatWasLostUnnoticed(t *testing.T) {
+	r := newOperationRig(t, "--epoch", "1h")
+	if r == nil {
+		return
+	}
+	r.onPrimary("group", "create", "other")
+	r.onPrimary("snapshot", "create", "v@s")
+	r.onPrimary("wait", "--all")
+	r.onPrimary("snapshot", "serve", "v@s", "--writable", "--name", "c")
+	content := bytes.Repeat([]byte("acknowledged...."), 256)
+	clone, err := nbd.Dial(pairNBD, "v@c")
+	r.must(err)
+	r.must(errors.Join(clone.WriteAt(content, 0, true), clone.Close()))
+	r.onPrimary("pair", "switch") // completes the checksums of the clone
+	primary, secondary := r.paired()
+	older := damagetest.Read(t, secondary.spec.Data, 4*pairOperationBytes)
+	for range 2 {
+		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(content, 0, true) })
+	}
+	r.killBoth()
+	for path, b := range older {
+		if strings.HasPrefix(path, "groups/main/log-") {
+			r.must(os.WriteFile(filepath.Join(secondary.spec.Data, path), b, 0o600))
+		}
+	}
+	secondary.flip("clones/*.data", content)
+	secondary.remove("groups/other")
+	secondary.remove("group-records")
+	secondary.start()
+	secondary.await(api.PairPrimary, api.PairAlone)
+	primary.start()
+	r.paired()
+	for _, files := range [][]string{secondary.glob("pair/saved/*/groups/main/*"), primary.glob("groups/main+kept-*/*"), primary.glob("clones+kept-*/*")} {
+		if !slices.ContainsFunc(files, func(path string) bool { return fileContains(path, string(content)) }) {
+			t.Errorf("the write is not in %q", files)
+		}
+	}
+	if primary.glob("groups/other+kept-*/checkpoint") == nil || secondary.glob("pair/saved/*/group-records/*") == nil {
+		t.Error("the lost group was not kept")
+	}
+	if !fileContains(secondary.spec.Log, "pair.writes_lost") {
+		t.Error("the loss is not reported")
+	}
 }
 
 // background runs a program until the test ends, and returns its input and the file with its output.

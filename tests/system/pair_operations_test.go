@@ -19,8 +19,8 @@ import (
 const pairOperationBytes = 8 << 20
 
 // newOperationRig returns a pair with the volume v, or nil as newPairRig does.
-func newOperationRig(t *testing.T) *pairRig {
-	r := newPairRig(t, "--volume", "v:8M")
+func newOperationRig(t *testing.T, flags ...string) *pairRig {
+	r := newPairRig(t, append(flags, "--volume", "v:8M")...)
 	if r != nil {
 		r.join(r.b, r.initPair())
 		r.paired()

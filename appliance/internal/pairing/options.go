@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/pair"
+	"github.com/weirstor/weir/intercept/mirror"
 )
 
 // addressHookName is the hook that moves the service address in a routed network.
@@ -30,6 +31,7 @@ func Options(cfg config.Config, version string, log *slog.Logger, event func(lev
 	return pair.Options{
 		Data: cfg.Data, Dir: Dir(cfg.Data), IsLocal: daemon.IsLocal, Providers: cfg.Providers,
 		Groups: GroupsDir, CheckStart: func() error { return checkStart(cfg) },
+		Guard: func(name string) mirror.Guard { return guardOf(cfg.Data, name) },
 		Certs: func() string { return daemon.GatewayCertsDir(cfg) },
 		Name:  name, Version: version, Settings: func() map[string]string { return settingDigests(cfg) },
 		Timeout: time.Duration(cfg.Pair.Timeout), ResyncRate: int64(cfg.Pair.ResyncRate), VerifyEvery: time.Duration(cfg.ScrubEvery),
