@@ -14,7 +14,8 @@ import (
 func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	h := s.current
 	// After a broken session the encoder must not advance early, because the rebuilt packs must equal those already sent.
-	if s.resuming || s.overwriting != nil || s.resync.stuck() != nil || !s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
+	if s.resuming || s.overwriting != nil || s.resync.oldLost || s.resync.stuck() != nil ||
+		!s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
 		return nil
 	}
 	e, err := s.opt.Group.NextAfter(ctx, h.epoch)

@@ -10,8 +10,10 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
@@ -51,7 +53,7 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 		}
 		v.Old = &fallbackView{v.Old, v.Old.(codec.Sparse), nil, remote, nil, tell}
 		v.New = &fallbackView{v.New, v.New.(codec.Sparse), v.New.(intercept.Salvager), remote, v.Extents, tell}
-		if v.Compare || s.comparisonDue(v.ID, previous) {
+		if !s.resync.oldLost && (v.Compare || s.comparisonDue(v.ID, previous)) {
 			s.narrow(ctx, v, remote)
 		}
 	}
@@ -66,7 +68,7 @@ func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous
 		s.opt.Logger.Warn("a volume cannot be compared with the provider; all blocks that may have changed are sent", "group", s.opt.GroupName, "volume", v.Name, "reason", err)
 		return
 	}
-	v.Extents, v.Old = extents, previous
+	v.Extents, v.Old = extents, oldView{previous}
 }
 
 func (v *fallbackView) ReadAt(p []byte, off int64) error {
@@ -79,7 +81,9 @@ func (v *fallbackView) ReadAt(p []byte, off int64) error {
 
 // readAround fills p, which consists of whole sectors, with the previous content and the writes since.
 func (v *fallbackView) readAround(p []byte, off int64, damage error) error {
-	if err := v.previous.ReadAt(p, off); err != nil {
+	if err := v.previous.ReadAt(p, off); errors.Is(err, rpc.ErrDamaged) {
+		return v.readDamagedTwice(p, off)
+	} else if err != nil {
 		// Do not wrap the errors. The point may not be committed yet, and the provider's error about it must not be
 		// mistaken for an error of the session.
 		return fmt.Errorf("%s, and the provider's copy is unavailable: %s", damage.Error(), err.Error())
@@ -101,5 +105,23 @@ func (v *fallbackView) readAround(p []byte, off int64, damage error) error {
 		}
 	}
 	v.logDamage(damage)
+	return nil
+}
+
+// readDamagedTwice fills p, in which both the gateway and the provider have damage. They may have lost different blocks.
+func (v *fallbackView) readDamagedTwice(p []byte, off int64) error {
+	first := int(leaf.BlockSize - off%leaf.BlockSize)
+	switch {
+	case first >= len(p) && v.Salvager != nil:
+		return v.Salvage(p, off)
+	case first >= len(p):
+		return fmt.Errorf("%w: %d bytes at %d", errOldLost, len(p), off)
+	}
+	for n := first; len(p) > 0; n = min(len(p), leaf.BlockSize) {
+		if err := v.ReadAt(p[:n], off); err != nil {
+			return err
+		}
+		p, off = p[n:], off+int64(n)
+	}
 	return nil
 }

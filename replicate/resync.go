@@ -64,6 +64,7 @@ type resyncPolicy struct {
 	last     time.Time     // when the last resync commit was committed
 	pause    time.Duration // from then until the next one may start
 	pending  Resync        // the resync commit in flight, without Point and Bytes
+	oldLost  bool          // the next epoch is packaged by packWhole
 
 	// These fields are safe for concurrent use.
 	comparisons comparisons
@@ -114,7 +115,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 			return fmt.Errorf("volume %s: comparing with %s for a resync: %w", v.Name, base, err)
 		}
 	}
-	s.resync.pending = Resync{Base: base, Reason: stuck.GetReason()}
+	s.resync.pending, s.resync.oldLost = Resync{Base: base, Reason: stuck.GetReason()}, false
 	p := s.separatePackager(s.share)
 	p.resync = true
 	s.pack(ctx, s.current, p, term, volumes, previous, states)
@@ -141,6 +142,10 @@ func baseSizes(stuck *rpc.Stuck, now []intercept.EpochVolume) (map[ident.VolumeI
 // resynced records and reports that the resync commit c became the point with the given number, which is 0 if unknown.
 func (s *Shipper) resynced(c *chain.Commit, number uint64) {
 	p := &s.resync
+	if p.oldLost { // no point was skipped
+		p.oldLost = false
+		return
+	}
 	if time.Since(p.last) > 2*resyncPause.Max {
 		p.pause = 0
 	}

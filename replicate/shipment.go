@@ -112,6 +112,10 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 		if err := s.packResync(ctx, term, stuck, ledger.Committed); err != nil {
 			return err
 		}
+	case s.resync.oldLost:
+		if err := s.packWhole(ctx, term, ledger.Committed, ledger.States); err != nil {
+			return err
+		}
 	default:
 		s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
 	}
@@ -122,6 +126,7 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	inline, err := p.wait()
 	h.packing = nil
 	if s.enter(stages.Log); err != nil {
+		s.resync.oldLost = s.resync.oldLost || errors.Is(err, errOldLost)
 		return err
 	}
 	h.commit, h.point, h.inline, h.sent = p.commit, p.commit.Point(), inline, false
