@@ -49,7 +49,7 @@ func (d Disk) Health() Health {
 }
 
 // LostAction is the advice for a standby disk that has lost blocks.
-var LostAction = Step("overwrite or discard these ranges on the volume's host; to list them and their files, run on the gateway", "weir scrub")
+var LostAction = Step("overwrite or discard on the volume's host the ranges that cannot be repaired; to repair the others and list these, run on the gateway", "weir scrub")
 
 // LostText describes the disk's lost ranges, as a predicate. It returns "" if there are none.
 func (d Disk) LostText() string {
@@ -60,5 +60,5 @@ func (d Disk) LostText() string {
 	for _, r := range d.Lost {
 		ranges = append(ranges, fmt.Sprintf("%d bytes at %d", r.Len, r.Off))
 	}
-	return "has wrong data where the gateway lost blocks before it sent them: " + ShortList(ranges, 4)
+	return "has wrong data in place of lost blocks: " + ShortList(ranges, 4)
 }

@@ -21,7 +21,7 @@ type Disk struct {
 	Took     float64 `json:"last_change_seconds,omitempty" doc:"time taken to bring the disk to its latest point"`
 	Error    string  `json:"error,omitempty"`
 	Conflict []Range `json:"conflict,omitempty" doc:"ranges that were changed by somebody else"`
-	Lost     []Range `json:"lost,omitempty" doc:"the first 1024 ranges that the gateway lost before it sent them; the disk has, or will get, a marker text in place of their data"`
+	Lost     []Range `json:"lost,omitempty" doc:"the first 1024 ranges of which no good copy is reachable; the disk has, or will get, a marker text in place of their data"`
 
 	Compared time.Time `json:"compared,omitzero" doc:"when all of it was last read and found equal to its point; absent: not since its node started"`
 }

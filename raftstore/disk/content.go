@@ -13,6 +13,9 @@ import (
 // ErrPointDeleted means that the node no longer stores a point.
 var ErrPointDeleted = errors.New("point is no longer stored")
 
+// ErrLost means that no reachable copy of a block is good.
+var ErrLost = errors.New("no good copy is reachable")
+
 // Content is a volume at one point. Safe for concurrent use.
 type Content interface {
 	Point() ident.Point
@@ -20,7 +23,7 @@ type Content interface {
 	Size() int64 // bytes
 	State() leaf.State
 
-	// ReadAt fills p with the content at off. Bytes beyond Size read as zeroes.
+	// ReadAt fills p with the content at off. Bytes beyond Size read as zeroes. It returns ErrLost if a block is lost.
 	ReadAt(p []byte, off int64) error
 
 	// Blocks sets out[i] to the leaf and class of block first+i. Blocks beyond Size yield the zero BlockInfo.
@@ -48,7 +51,7 @@ type Volume interface {
 }
 
 // Backing is the storage behind a disk: a file, a device or an NBD export. Only one goroutine may use it at a time,
-// except that Close may be called concurrently on an export.
+// except that ReadAt and Close may be called concurrently on an export.
 type Backing interface {
 	ReadAt(p []byte, off int64) error  // fills p; bytes beyond the end read as zeroes
 	WriteAt(p []byte, off int64) error // a failure may be reported only by a later WriteAt or Sync

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/weirstor/weir/intercept/leaf"
@@ -16,6 +17,7 @@ type copier struct {
 	status    *statusHolder
 	job       *job            // the current operation
 	finishing context.Context // from Disk.begin; used for a change that has already started
+	lost      lostBlocks
 
 	checkSpace func(n int64) error // is called before n bytes are written
 }
@@ -57,12 +59,15 @@ func (k *copier) write(to Content, first, count uint64, bridges ranges.Set) erro
 	}
 	b, done := withBuffer(n)
 	defer done()
-	if err := k.gather(to, first, b, bridges); err != nil {
+	err := k.gather(to, first, b, bridges)
+	if errors.Is(err, ErrLost) {
+		err = k.gatherAroundLoss(to, first, b)
+	}
+	if err != nil {
 		return err
 	}
 	for at := int64(0); at < n; {
 		zero, length := leadingRun(b[at:])
-		var err error
 		if zero {
 			err = k.backing.Zero(off+at, length)
 		} else {

@@ -22,6 +22,7 @@ type Options struct {
 	OpenBacking OpenBackingFunc // default OpenBacking
 	Precedence  *Scheduler      // shared by the disks of a node; default: a private one
 	Logger      *slog.Logger    // default: discard
+	Rescue      RescueFunc      // may be nil
 }
 
 // Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns the components that
@@ -79,7 +80,7 @@ func New(spec Spec, opt Options) (*Disk, error) {
 	opt.Logger = opt.Logger.With("disk", spec.ID, "place", spec.Place)
 	d := &Disk{spec: spec, opt: opt, status: statusHolder{status: Status{Spec: spec, State: Fresh}},
 		records: records{spec: spec, fs: opt.FS, dir: opt.Dir, log: opt.Logger}}
-	d.copier.status, d.copier.checkSpace = &d.status, d.checkSpace
+	d.copier.status, d.copier.checkSpace, d.copier.lost.volume = &d.status, d.checkSpace, spec.Volume
 	d.ctx, d.end = context.WithCancel(context.Background())
 	d.followCtx, d.stopFollowing = context.WithCancel(d.ctx)
 	return d, nil

@@ -9,6 +9,8 @@
 // that the disk should hold. A difference means that another program has written to the disk. The disk's Policy decides
 // what happens then.
 //
+// A block without a good copy is written as poison and listed in the sidecar, until Disk.Refill can read it.
+//
 // A raw file or a device also serves as an uncompressed copy of the volume, which the node reads with Disk.Peek.
 //
 // Disk makes the decisions, in the state machine Disk.follow. Its components do the work: copier reads and writes

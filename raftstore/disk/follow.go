@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -140,6 +141,9 @@ func (d *Disk) currentContent(v Volume) (Content, error) {
 
 // change executes a plan: it durably records the block list, writes the blocks, and durably records the new point.
 func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error {
+	if err := d.rescue(ctx, from, p.blocks); err != nil {
+		return err
+	}
 	if d.watch.touched() {
 		return d.written()
 	}
@@ -149,7 +153,10 @@ func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error
 		return err
 	}
 	side := d.newSidecar(phaseApplying, from, markOf(to))
-	side.Blocks = p.written()
+	if !from.Known || from.Size != to.Size() { // the poison may be gone, or may no longer fill its block
+		p.blocks = ranges.Union(p.blocks, d.copier.lost.blocks)
+	}
+	side.Blocks = ranges.Union(p.written(), d.copier.lost.blocks) // so that redo finds the lost blocks again
 	if err := d.records.store(side); err != nil {
 		return err
 	}
@@ -157,19 +164,25 @@ func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error
 	return d.finish(to, p)
 }
 
-// finish writes the blocks listed in a sidecar in phaseApplying, starting with the plan's important blocks, and marks
-// the disk clean. With an empty plan, all blocks are read from the store.
+// finish writes the blocks of a plan, starting with the important ones, and marks the disk clean. The sidecar must be in
+// phaseApplying, and must list those blocks.
 func (d *Disk) finish(to Content, p *plan) error {
 	if err := d.grow(to.Size()); err != nil {
 		return err
 	}
+	blocks, lost := p.written(), &d.copier.lost
 	d.status.set(func(s *Status) {
-		s.ChangeBytes, s.ChangedBytes = (p.important.Len()+d.side.Blocks.Len())*leaf.BlockSize, 0
+		s.ChangeBytes, s.ChangedBytes = (p.important.Len()+blocks.Len())*leaf.BlockSize, 0
 	})
 	if err := d.copier.writeAll(to, p.important, nil, small); err != nil {
 		return err
 	}
-	if err := d.copier.writeAll(to, d.side.Blocks, p.bridges, priorityOf(uint64(d.side.Blocks.Len()))); err != nil {
+	lost.blocks = lost.blocks.Without(blocks)
+	if err := d.copier.writeAll(to, blocks, p.bridges, priorityOf(uint64(blocks.Len()))); err != nil {
+		return err
+	}
+	state, err := lost.stateOf(to)
+	if err != nil {
 		return err
 	}
 	if err := d.backing.Sync(); err != nil {
@@ -181,35 +194,49 @@ func (d *Disk) finish(to Content, p *plan) error {
 		return err
 	}
 	side := d.newSidecar(phaseClean, d.side.To, mark{})
+	side.From.State = state
 	if err := d.records.store(side); err != nil {
 		return err
 	}
 	d.side = side
+	d.publishLost()
 	d.status.set(func(s *Status) { s.ChangeBytes, s.ChangedBytes, s.LastChange = 0, 0, time.Since(d.began) })
 	d.clean()
 	return nil
 }
 
-// grow extends the disk to the size of the volume. The content beyond the old size is unknown, so grow zeroes it.
+// grow extends the disk to the size of the volume. The content beyond the old size is unknown, so grow zeroes it, except for
+// the blocks that are about to be written: after an interrupted change, these may be the last good copies.
 func (d *Disk) grow(size int64) error {
 	if err := d.backing.Grow(size); err != nil {
 		return err
 	}
 	if old := d.side.From.Size; d.side.From.Known && old < size {
-		return d.backing.Data(target.Range{Off: old, Len: size - old}, func(r target.Range) error { return d.backing.Zero(r.Off, r.Len) })
+		return d.backing.Data(target.Range{Off: old, Len: size - old}, d.zeroUnlisted)
+	}
+	return nil
+}
+
+// zeroUnlisted zeroes the bytes of r that are not in a block which the sidecar lists.
+func (d *Disk) zeroUnlisted(r target.Range) error {
+	first := uint64(r.Off / leaf.BlockSize)
+	for _, run := range blockRange(first, blockCount(r.End())-first).Without(d.side.Blocks) {
+		off := max(r.Off, run.Off*leaf.BlockSize)
+		if err := d.backing.Zero(off, min(r.End(), run.End()*leaf.BlockSize)-off); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
 // redo completes a change that a crash interrupted, by rewriting the listed blocks whatever they contain. If the target
-// point is gone or has lost blocks, redo changes to newest instead, and also writes the blocks that newest has changed.
+// point is gone or cannot be read, redo changes to newest instead, and also writes the blocks that newest has changed.
 func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	d.status.set(func(s *Status) { s.State, s.Target = Applying, d.side.To.Point })
 	d.watch.set(d.backing.b, stamp{}, false) // writes by others since the crash cannot be detected
 	to, err := v.At(d.side.To.Point)
 	if err == nil {
-		d.side.To.State = to.State()
-		if err = d.finish(to, &plan{}); !errors.As(err, new(*target.MediumError)) || to.Point() == newest.Point() {
+		if err = d.finish(to, &plan{blocks: d.side.Blocks}); !errors.As(err, new(*target.MediumError)) || to.Point() == newest.Point() {
 			return err
 		}
 	} else if !errors.Is(err, ErrPointDeleted) {
@@ -372,10 +399,11 @@ func (d *Disk) newSidecar(p phase, from, to mark) *sidecar {
 	if !d.left.IsZero() {
 		id = d.left
 	}
+	var lost ranges.Set
 	if p == phaseClean {
-		to = d.watch.seen.inSidecar(d.spec.Group, d.watch.whole)
+		to, lost = d.watch.seen.inSidecar(d.spec.Group, d.watch.whole), slices.Clone(d.copier.lost.blocks)
 	}
-	return &sidecar{Phase: p, LetGo: id != d.spec.ID, Disk: id, Group: d.spec.Group, Volume: d.spec.Volume, From: from, To: to}
+	return &sidecar{Phase: p, LetGo: id != d.spec.ID, Disk: id, Group: d.spec.Group, Volume: d.spec.Volume, From: from, To: to, Blocks: lost}
 }
 
 func markOf(c Content) mark {

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,7 +27,8 @@ type history struct {
 	volume ident.VolumeID
 	rng    *rand.Rand
 	points []*moment
-	head   int // index of the point that Newest returns; -1 for none
+	head   int        // index of the point that Newest returns; -1 for none
+	lost   ranges.Set // bytes that cannot be read at any point
 }
 
 // moment is one point of a history.
@@ -123,6 +125,9 @@ func (m *moment) State() (s leaf.State) {
 
 func (m *moment) ReadAt(p []byte, off int64) error {
 	clear(p)
+	if m.h.lost.Touches(target.Range{Off: off, Len: int64(len(p))}) {
+		return ErrLost
+	}
 	if off < int64(len(m.content)) {
 		copy(p, m.content[off:])
 	}

@@ -50,7 +50,8 @@ func freePort(t *testing.T) int {
 	return int(netip.MustParseAddrPort(testenv.Address(t)).Port())
 }
 
-// TestQcow2 keeps a standby disk served by qemu-nbd up to date across a restart of qemu-nbd.
+// TestQcow2 keeps a standby disk served by qemu-nbd up to date across a restart of qemu-nbd. The disk is a repair source,
+// attached or not, although the server accepts only one connection.
 func TestQcow2(t *testing.T) {
 	testenv.Need(t, "qemu-nbd", "qemu-img")
 	const size = 1 << 20
@@ -85,9 +86,17 @@ func TestQcow2(t *testing.T) {
 	if err != nil || r.Differing != 0 || !r.StateMatch() || r.Point != h.points[4].point {
 		t.Fatalf("report %+v, %v", r, err)
 	}
+	offers := func(copies []Copy) {
+		t.Helper()
+		if got := make([]byte, size); !copies[0](got, 0) || !bytes.Equal(got, content) {
+			t.Error("the export cannot be read for a repair")
+		}
+	}
+	offers(d.Copies())
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
+	offers(Left{Kind: NBD, Place: d.spec.Place}.Copies(d.opt.FS, "."))
 	stop()
 	out, err := exec.Command("qemu-img", "convert", "-O", "raw", image, image+".raw").CombinedOutput()
 	if err != nil {

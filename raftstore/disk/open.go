@@ -60,6 +60,7 @@ func (d *Disk) open(ctx context.Context) error {
 	d.status.set(func(s *Status) { s.Opened = true })
 	d.needsFullCheck, d.copier.backing = d.needsFullCheck || replaced, d.backing
 	d.watch.set(b, stamp{}, false)
+	d.copier.lost.blocks = nil
 	if side != nil {
 		d.loadState()
 	}
@@ -71,6 +72,10 @@ func (d *Disk) open(ctx context.Context) error {
 func (d *Disk) loadState() {
 	if d.side.Disk != d.spec.ID {
 		d.left, d.needsFullCheck = d.side.Disk, true
+	}
+	if d.side.Phase == phaseClean {
+		d.copier.lost.blocks = d.side.Blocks
+		d.publishLost()
 	}
 	seen, whole := d.side.seen()
 	if d.watch.set(d.backing.b, seen, whole); d.watch.touched() {

@@ -179,7 +179,8 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 		} else {
 			c.plan.add(block, is[i].Class)
 		}
-		if got := leaf.Of(clip(data, block, size)); got != was[i].Leaf && leaf.Of(clip(data, block, c.to.Size())) != is[i].Leaf {
+		if got := leaf.Of(clip(data, block, size)); got != was[i].Leaf && leaf.Of(clip(data, block, c.to.Size())) != is[i].Leaf &&
+			!c.k.lost.explains(block, size, got) {
 			c.plan.foreign.Add(int64(block), 1)
 		}
 	}

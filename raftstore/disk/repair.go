@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // ErrNoPoint means that there is no point with which the disk could be compared.
@@ -44,7 +45,7 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 	if err != nil {
 		return r, err
 	}
-	if len(p.blocks) == 0 && d.side.Phase == phaseClean {
+	if found.Differing == 0 && d.side.Phase == phaseClean {
 		return r, d.compared()
 	}
 	d.watch.whole = true
@@ -52,12 +53,13 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 		return r, err
 	}
 	d.needsFullCheck, d.left = false, ident.UUID{}
+	p.blocks = ranges.Union(p.blocks, d.copier.lost.blocks)
 	if err := d.change(ctx, markOf(c), c, p); err != nil {
 		return r, d.failed(err)
 	}
-	_, r.After, _, err = d.compareAll(ctx, v)
-	if err == nil && r.After.Differing > 0 {
-		err = fmt.Errorf("%w: %d blocks differ again after they were written", ErrConflict, r.After.Differing)
+	_, r.After, p, err = d.compareAll(ctx, v)
+	if err == nil && len(p.blocks) > 0 {
+		err = fmt.Errorf("%w: %d blocks differ again after they were written", ErrConflict, p.blocks.Len())
 	}
 	return r, err
 }

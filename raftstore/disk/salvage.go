@@ -1,50 +1,94 @@
 package disk
 
 import (
+	"context"
 	"os"
 	"sync"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // salvageWaitMax is how long a read for a repair waits for a disk.
 const salvageWaitMax = 10 * time.Second
 
-// Salvage is like Peek, but for a block that has no other copy, so it also waits for a disk that is busy or slow.
-func (d *Disk) Salvage(p []byte, off int64) bool {
-	return d.Peek(p, off) || d.spec.Kind != NBD && !d.Status().Point.IsZero() && salvage(d.spec.Place, p, off)
-}
+// Copy fills p with what may be the content of a volume at off, and reports whether it did. The caller must verify the bytes.
+type Copy func(p []byte, off int64) bool
 
-// Salvage fills p with whatever the detached disk has at off, and reports whether it did. It takes no lock and writes nothing,
-// because a machine may be running on the disk. The caller must verify the bytes.
-func (l Left) Salvage(p []byte, off int64) bool {
-	return (l.Kind == Raw || l.Kind == Block) && salvage(l.Place, p, off)
-}
+// Copies returns the disk itself and the files with its saved blocks, for a block that is damaged in the store. Unlike Peek, they
+// wait for a disk that is busy or slow, and they read an NBD export.
+func (d *Disk) Copies() []Copy { return append([]Copy{d.salvage}, d.records.savedCopies()...) }
 
-// hungPaths holds the paths with an abandoned read, so that a dead file server does not block ever more threads.
-var hungPaths sync.Map
-
-// salvage reads a file or device through a descriptor of its own. Bytes that cannot be read are zero.
-func salvage(path string, p []byte, off int64) bool {
-	if _, hung := hungPaths.Load(path); hung {
-		return false
+func (d *Disk) salvage(p []byte, off int64) bool {
+	if b := d.remote.Load(); b != nil { // a server may accept only one connection
+		return readWithin(d.spec.Place, p, func(p []byte) bool { return b.b.ReadAt(p, off) == nil })
 	}
-	buf, result, abandoned := make([]byte, len(p)), make(chan int), make(chan struct{})
+	return d.Peek(p, off) || !d.Status().Point.IsZero() && salvage(d.spec.Kind, d.spec.Place, p, off)
+}
+
+// Copies is Disk.Copies for a detached disk. dir is the node's directory for state files. The copies take no lock and write nothing,
+// because a machine may be running on the disk.
+func (l Left) Copies(fsys vfs.FS, dir string) []Copy {
+	if l.Place == "" {
+		return nil
+	}
+	r := records{spec: Spec{ID: l.ID, Kind: l.Kind, Place: l.Place}, fs: fsys, dir: dir}
+	return append([]Copy{func(p []byte, off int64) bool { return salvage(l.Kind, l.Place, p, off) }}, r.savedCopies()...)
+}
+
+// salvage reads a disk through a descriptor or a connection of its own. Bytes that cannot be read are zero.
+func salvage(kind Kind, place string, p []byte, off int64) bool {
+	return readWithin(place, p, func(p []byte) bool {
+		if kind == NBD {
+			return readExport(place, p, off)
+		}
+		return readStorage(place, p, off) > 0
+	})
+}
+
+// readWithin is like within for a function that fills a buffer.
+func readWithin(place string, p []byte, read func([]byte) bool) bool {
+	buf := make([]byte, len(p))
+	ok := within(place, func() bool { return read(buf) })
+	if ok {
+		copy(p, buf)
+	}
+	return ok
+}
+
+// hungPlaces holds the places with an abandoned call, so that a dead server does not block ever more threads.
+var hungPlaces sync.Map
+
+// within returns the result of call, which accesses place, or the zero value after salvageWaitMax.
+func within[T any](place string, call func() T) (none T) {
+	if _, hung := hungPlaces.Load(place); hung {
+		return none
+	}
+	result, abandoned := make(chan T), make(chan struct{})
 	go func() {
 		select {
-		case result <- readStorage(path, buf, off):
+		case result <- call():
 		case <-abandoned:
-			hungPaths.Delete(path)
+			hungPlaces.Delete(place)
 		}
 	}()
 	select {
-	case n := <-result:
-		copy(p, buf)
-		return n > 0
+	case r := <-result:
+		return r
 	case <-time.After(salvageWaitMax):
-		hungPaths.Store(path, true)
+		hungPlaces.Store(place, true)
 		close(abandoned)
+		return none
+	}
+}
+
+func readExport(uri string, p []byte, off int64) bool {
+	b, _, err := openNBD(context.Background(), uri)
+	if err != nil {
 		return false
 	}
+	defer b.Close()
+	return b.ReadAt(p, off) == nil
 }
 
 // readStorage reads from a regular file or a block device, and returns the number of bytes before the first error.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,11 +18,12 @@ import (
 
 // savedPath returns a timestamped path for a copy of blocks that are about to be overwritten.
 func (r *records) savedPath() string {
-	return fmt.Sprintf("%s-saved-%s", r.sidecarPath(), time.Now().UTC().Format("20060102T150405.000000000"))
+	return r.sidecarPath() + savedInfix + time.Now().UTC().Format("20060102T150405.000000000")
 }
 
 // Constants of the file format for saved blocks. See docs/format-store.md.
 const (
+	savedInfix     = "-saved-"
 	savedVersion   = 1
 	savedHeadBytes = 8 + 8
 	savedRunBytes  = 8 + 8 + 4
@@ -75,4 +77,45 @@ func saveTo(ctx context.Context, from Backing, f vfs.File, blocks ranges.Set) er
 		at += int64(n)
 		return err
 	})
+}
+
+// savedCopies returns a Copy for each file with saved blocks of the disk. It does not need the work mutex.
+func (r *records) savedCopies() (copies []Copy) {
+	dir, prefix := r.fs.PathDir(r.sidecarPath()), r.fs.PathBase(r.sidecarPath())+savedInfix
+	names := within(dir, func() []string {
+		names, _ := r.fs.List(dir) // an unreadable directory has no copies to offer
+		return names
+	})
+	for _, name := range names {
+		if path := r.fs.PathJoin(dir, name); strings.HasPrefix(name, prefix) {
+			copies = append(copies, func(p []byte, off int64) bool {
+				return readWithin(path, p, func(p []byte) bool { return readSaved(r.fs, path, p, off) })
+			})
+		}
+	}
+	return copies
+}
+
+// readSaved copies the saved blocks that overlap p, which begins at off, and reports whether there were any. It ignores the checksums,
+// because the caller verifies each block.
+func readSaved(fsys vfs.FS, path string, p []byte, off int64) (found bool) {
+	f, err := fsys.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var head [savedRunBytes]byte
+	for at, end := int64(savedHeadBytes), off+int64(len(p)); ; {
+		_, err := f.ReadAt(head[:], at)
+		first, count := binary.LittleEndian.Uint64(head[:]), binary.LittleEndian.Uint64(head[8:])
+		if err != nil || first >= blockCount(end) || count == 0 || count > stepBlocks {
+			return found
+		}
+		start, n := int64(first)*leaf.BlockSize, int64(count)*leaf.BlockSize
+		if from, to := max(start, off), min(start+n, end); from < to {
+			got, _ := f.ReadAt(p[from-off:to-off], at+savedRunBytes+from-start)
+			found = found || got > 0
+		}
+		at += savedRunBytes + n
+	}
 }

@@ -75,8 +75,8 @@ func (d *Disk) scrubStep(ctx context.Context, v Volume, c Content, first, count 
 		return errScrubEnded
 	}
 	differs := false
-	err := d.copier.walk(ctx, blockRange(first, end-first), c, func(_ uint64, want BlockInfo, got leaf.Leaf) {
-		differs = differs || want.Leaf != got
+	err := d.copier.walk(ctx, blockRange(first, end-first), c, func(block uint64, want BlockInfo, got leaf.Leaf) {
+		differs = differs || want.Leaf != got && !d.copier.lost.explains(block, c.Size(), got)
 	})
 	if err != nil || !differs {
 		return err
@@ -93,7 +93,7 @@ func (d *Disk) scrubStep(ctx context.Context, v Volume, c Content, first, count 
 		d.needsFullCheck = true
 		return err
 	}
-	r.Repaired = int64(repair.Found.Differing) * leaf.BlockSize
+	r.Repaired = int64(repair.Found.Differing-repair.After.Differing) * leaf.BlockSize
 	d.opt.Logger.Warn("the standby disk was damaged, and was repaired", "blocks", repair.Found.Differing, "saved", repair.Saved)
 	return errScrubEnded
 }

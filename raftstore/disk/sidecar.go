@@ -29,7 +29,7 @@ var sidecarMagic = [8]byte{'W', 'E', 'I', 'R', 'D', 'I', 'S', 'K'}
 type phase uint8
 
 const (
-	phaseClean    phase = 1 // the disk holds From
+	phaseClean    phase = 1 // the disk holds From, with poison in the listed blocks
 	phaseApplying phase = 2 // between From and To; only the listed blocks differ from From
 	phaseConflict phase = 3 // the disk holds From, except in the listed blocks
 )
@@ -40,7 +40,7 @@ type mark struct {
 	Number uint64
 	Point  ident.Point // if zero and Known is set, the disk is all zeroes
 	Size   int64       // bytes
-	State  leaf.State  // the volume's state hash; stored only for a clean disk, and absent in older sidecars
+	State  leaf.State  // the state hash of the disk's content; stored only for a clean disk, and absent in older sidecars
 }
 
 // sidecar is the identity and state of a disk.

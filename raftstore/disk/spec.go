@@ -86,7 +86,7 @@ type Status struct {
 	Opened       bool            // the disk has been opened since the process started
 	Doubted      bool            // another program may have changed the disk; cleared by a full comparison
 	Conflicts    []target.Extent // ranges with unexpected content, in address order; at most ConflictsMax
-	Lost         []target.Extent // ranges with poison at Point or a later point; filled in by package replica
+	Lost         []target.Extent // ranges that have poison; package replica adds the poison that is part of Point or a later point
 	AppliedBytes int64           // bytes written to the disk since the process began
 	ChangeBytes  int64           // bytes to write to reach Target; 0 if unknown or none
 	ChangedBytes int64           // the part of ChangeBytes already written

@@ -23,7 +23,7 @@ func (d *Disk) Verify(ctx context.Context, v Volume) (Report, error) {
 }
 
 // VerifyUnlessKnown is like Verify, but reads nothing and returns known = true if no other program can have written to
-// the disk since its last full comparison.
+// the disk since its last full comparison. It does not report a disk as different only because of the blocks in Status.Lost.
 func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known bool, err error) {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -35,9 +35,12 @@ func (d *Disk) VerifyUnlessKnown(ctx context.Context, v Volume) (r Report, known
 		return Report{Point: d.side.From.Point}, true, nil
 	}
 	if r, err = d.verify(ctx, v); err != nil {
-		err = fmt.Errorf("verify disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
+		return r, false, fmt.Errorf("verify disk %s at %s: %w", d.spec.ID, d.spec.Place, err)
 	}
-	return r, false, err
+	if d.side.Phase == phaseClean && !d.needsFullCheck {
+		r.Differing, r.Differences = 0, nil
+	}
+	return r, false, nil
 }
 
 // verify compares the whole disk with the point that it should hold. A disk that differs is no longer reported as
@@ -59,7 +62,7 @@ func (d *Disk) verify(ctx context.Context, v Volume) (Report, error) {
 }
 
 // compareAll compares the whole disk with the point that it should hold, and returns a plan that would fix the
-// differences.
+// differences. Lost blocks are in the report, but not in the plan.
 func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan, error) {
 	if d.side == nil || d.side.Phase == phaseApplying || d.side.From.Point.IsZero() {
 		return nil, Report{}, nil, fmt.Errorf("%w: policy resync or overwrite brings it to the newest point", ErrNoPoint)
@@ -82,7 +85,9 @@ func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan
 			off := int64(block) * leaf.BlockSize
 			r.Differing++
 			r.Differences = appendRange(r.Differences, off, min(leaf.BlockSize, c.Size()-off))
-			p.add(block, want.Class)
+			if !d.copier.lost.explains(block, c.Size(), got) {
+				p.add(block, want.Class)
+			}
 		}
 	})
 	return c, r, p, err

@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -21,6 +22,12 @@ func (r *Ring) Export(id ID) ([]byte, error) {
 		}
 	}
 	return nil, fmt.Errorf("%w: key %s is not in the key ring %s", ErrKey, id, r.dir)
+}
+
+// IsExport reports whether b is an undamaged result of Export, of this or a later release.
+func IsExport(b []byte) bool {
+	_, err := decodeRing(b)
+	return !errors.Is(err, ErrRing)
 }
 
 // Import durably adds a key that another ring exported. The key is used only for decryption. stale means that the

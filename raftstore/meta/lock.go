@@ -173,6 +173,12 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
+// HasLock reports whether a group has a retention lock.
+func (s *State) HasLock(id ident.GroupID) bool {
+	g := s.groups[id]
+	return g != nil && g.lock.days > 0
+}
+
 // LockedFor returns the minimum time for which a point stays locked, or 0 if it is not locked.
 func (ps *Points) LockedFor(number uint64) time.Duration { return ps.lock.remainingOf(number) }
 

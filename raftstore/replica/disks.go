@@ -2,15 +2,18 @@ package replica
 
 import (
 	"context"
-	"path/filepath"
-
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
+	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // SetDisks sets the standby disks of this node. A new disk starts to follow its group, a disk that is no longer listed is
@@ -27,7 +30,14 @@ func (s *Set) Disks() []DiskStatus {
 	list := s.disks.List()
 	for i := range list {
 		d := &list[i]
-		d.Lost = s.store.Poisoned.Since(d.Spec.Group, d.Spec.Volume, d.Number, disk.ConflictsMax)
+		var lost ranges.Set
+		for _, x := range slices.Concat(d.Lost, s.store.Poisoned.Since(d.Spec.Group, d.Spec.Volume, d.Number, disk.ConflictsMax)) {
+			lost.Add(x.Off, x.Len)
+		}
+		d.Lost = nil
+		for _, r := range lost[:min(len(lost), disk.ConflictsMax)] {
+			d.Lost = append(d.Lost, target.Extent{Off: r.Off, Len: r.Len})
+		}
 	}
 	return list
 }

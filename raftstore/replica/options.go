@@ -28,6 +28,7 @@ type Options struct {
 	Keys  *keys.Ring   // encrypts and decrypts frames; nil for no encryption
 
 	HasQuota func(ident.GroupID) bool // nil if no group has a quota
+	Locked   func(ident.GroupID) bool // whether a group has, or may have, a retention lock; nil if none has
 
 	Bucket    Bucket        // receives the content of store packs; if nil, they stay in Dir
 	LiftAfter time.Duration // how long a partly filled store pack waits before its upload; default 1 min
@@ -84,6 +85,7 @@ func (o *Options) fill() {
 
 func (o *Options) forStore() store.Options {
 	return store.Options{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
+		Peer: o.Peer, Locked: o.Locked,
 		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
 }
 

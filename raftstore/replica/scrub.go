@@ -34,8 +34,8 @@ func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, err
 	return s.scrub(ctx, bytesPerSecond, false)
 }
 
-// ScrubLocal is like Scrub, but assumes that the objects in the bucket are intact. Downloads may cost money, and every node would
-// download all objects.
+// ScrubLocal is like Scrub, but assumes that the objects in the bucket are intact, unless damage is known. Downloads may cost
+// money, and every node would download all objects.
 func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
 	return s.scrub(ctx, bytesPerSecond, true)
 }
@@ -49,7 +49,9 @@ func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (Scru
 	for _, st := range s.disks.List() {
 		var found disk.ScrubResult
 		err := s.disks.With(ctx, st.Spec.ID, func(ctx context.Context, d *disk.Disk, v disk.Volume) (err error) {
-			found, err = d.Scrub(ctx, v, bytesPerSecond)
+			if err = d.Refill(ctx, v); err == nil {
+				found, err = d.Scrub(ctx, v, bytesPerSecond)
+			}
 			return err
 		})
 		if ctx.Err() != nil {

@@ -73,11 +73,11 @@ func newSet(opt Options) *Set {
 		s.bucket = cloud.NewObjects(s.store, opt.Bucket, opt.LiftAfter)
 	}
 	s.groups = group.NewTable(s.store, s.sched)
-	s.disks = standby.NewManager(s.store, s.groups, opt.OpenBacking)
+	s.scrubber = scrub.New(s.store, s.groups, s.bucket)
+	s.disks = standby.NewManager(s.store, s.groups, opt.OpenBacking, s.scrubber.Rescue)
 	s.deleter = gc.NewDeleter(s.store, opt.forGC())
 	s.compactor = gc.NewCompactor(s.store, s.groups, s.deleter)
 	s.counter = newCounter(s.store, s.groups, s.bucket)
-	s.scrubber = scrub.New(s.store, s.groups, s.bucket, opt.Peer)
 	forgetter := gc.NewForgetter(s.store, s.compactor, s.deleter, s.disks.PinsKnown)
 	s.workers = ingest.NewWorkers(s.store, s.sched, s.bucket, opt.forIngest(s.compactor.Postpone),
 		ingest.Hooks{Forget: forgetter.Step, Ingested: s.disks.Wake, Compact: s.compactor.Signal})
@@ -108,7 +108,7 @@ func (s *Set) load() error {
 	if err := s.store.CheckAgainstPacks(len(ids)); err != nil {
 		return err
 	}
-	if err := s.store.Poisoned.Load(s.store, ids); err != nil {
+	if err := errors.Join(s.store.Poisoned.Load(s.store, ids), s.store.DamagedPacks.Load(s.store)); err != nil {
 		return err
 	}
 	s.compactor.Signal()

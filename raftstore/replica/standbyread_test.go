@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/durabletest"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/target"
@@ -53,6 +54,8 @@ type standbyCase struct {
 	spec  DiskSpec
 	first *sourcePoint
 	reads *atomic.Int64 // of store packs
+
+	locked atomic.Bool
 }
 
 const standbySlots = 32
@@ -60,7 +63,10 @@ const standbySlots = 32
 func newStandbyCase(t *testing.T) *standbyCase {
 	c := &standbyCase{src: newSource(t, testenv.Seed(t)), reads: new(atomic.Int64)}
 	c.v = c.src.addVolume(standbySlots<<16 + 512)
-	c.node = newNode(t, nil, c.src, func(o *Options) { o.frameCacheBytes, o.FS = 1, countedPacks{o.FS, c.reads} })
+	c.node = newNode(t, nil, c.src, func(o *Options) {
+		o.frameCacheBytes, o.FS = 1, countedPacks{o.FS, c.reads}
+		o.Locked = func(ident.GroupID) bool { return c.locked.Load() }
+	})
 	c.spec = c.rawDisk(c.src, filepath.Join(t.TempDir(), "disk.raw"), disk.Refuse)
 	content := make([]byte, len(c.v.content))
 	for off := 0; off < len(content); off += 512 {
@@ -116,7 +122,7 @@ func TestStandbyDiskSparesTheStore(t *testing.T) {
 	}
 	c.patch()
 	second := c.ingest(true)
-	if got := c.reads.Swap(0); got > standbySlots/8 { // the disk reads the new blocks, which share frames
+	if got := c.reads.Swap(0); got > standbySlots+standbySlots/8 { // the disk checks the old frames, and reads the new blocks, which share frames
 		t.Errorf("patching %d blocks took %d reads of the store", standbySlots, got)
 	}
 	c.check(c.first)

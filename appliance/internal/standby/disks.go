@@ -225,7 +225,7 @@ func (s *DiskManager) repairDisk(ctx context.Context, d api.Disk, report func(ap
 		after := describe.DiskReport(d, r.GetAfter())
 		out.After = &after
 	}
-	if n := len(out.Found.Differ); n > 0 {
+	if n := len(out.Found.Differ); n > 0 && out.Saved != "" { // lost blocks differ too, but are not saved
 		s.proc.Event("warning", "disk.repaired", fmt.Sprintf("disk %s differed from its point in %s, and was repaired; the old content is in %s on node %s",
 			d.Place, english.Plural(n, "range", ""), out.Saved, d.Node))
 	}

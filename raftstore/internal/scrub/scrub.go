@@ -121,8 +121,15 @@ func (s *Service) scrubNode(ctx context.Context, node meta.Node, r *rpc.ScrubReq
 	return singleResult(node, reply, err)
 }
 
+// catchUpWait is how long a requested scrub waits for the node to catch up. Until then, the node does not know its standby disks
+// and the bucket's objects.
+const catchUpWait = 10 * time.Second
+
 // scrub scrubs this node and records the result.
 func (s *Service) scrub(ctx context.Context, bytesPerSecond int64) *rpc.NodeScrub {
+	for end := time.Now().Add(catchUpWait); !s.raft.CaughtUp() && time.Now().Before(end) && ctx.Err() == nil; {
+		time.Sleep(checkIntervalMin)
+	}
 	rep, err := s.copies.Scrub(ctx, bytesPerSecond)
 	return s.finish(ctx, rep, err)
 }
@@ -191,7 +198,7 @@ func (s *Service) RunSchedule() {
 			s.schedule.hasten()
 		}
 		ctx, yield := context.WithCancel(s.ctx)
-		if !s.schedule.isDue() || !s.slot.acquireScheduled(yield) {
+		if !s.raft.CaughtUp() || !s.schedule.isDue() || !s.slot.acquireScheduled(yield) {
 			yield()
 			continue
 		}
@@ -270,6 +277,5 @@ func (s *Service) checkOwner(ctx context.Context, id ident.GroupID) error {
 
 // locked reports whether a group has a retention lock.
 func (s *Service) locked(id ident.GroupID) bool {
-	g, _ := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(id) })
-	return g.LockDays > 0
+	return consensus.View(s.raft, func(st *meta.State) bool { return st.HasLock(id) })
 }

@@ -136,6 +136,11 @@ func (s *Store) hasQuota(group ident.GroupID) bool {
 	return consensus.View(s.raft, func(st *meta.State) bool { return st.QuotaOf(group) > 0 })
 }
 
+// mayBeLocked reports whether a group has a retention lock, or the node has not applied enough of the log to know.
+func (s *Store) mayBeLocked(group ident.GroupID) bool {
+	return !s.raft.CaughtUp() || consensus.View(s.raft, func(st *meta.State) bool { return st.HasLock(group) })
+}
+
 // checkQuota returns rpc.ErrQuota if the group has reached its quota on this node.
 func (s *Store) checkQuota(group ident.GroupID) error {
 	quota, name := consensus.Try(s.raft, func(st *meta.State) (uint64, string) {

@@ -164,7 +164,7 @@ func showUnreadable(p *output.Printer, f api.Failover) {
 	}
 	for _, d := range f.Disks {
 		if len(d.Lost) > 0 {
-			p.Line("  WARNING: disk %s of volume %s has wrong data where the gateway lost blocks before it sent them:", d.Place, d.Volume)
+			p.Line("  WARNING: disk %s of volume %s has wrong data in place of lost blocks:", d.Place, d.Volume)
 		}
 		for _, r := range d.Lost {
 			p.Line("    lost: %d bytes at %d", r.Len, r.Off)

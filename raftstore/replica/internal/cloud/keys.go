@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -48,6 +49,9 @@ func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
 		return fmt.Errorf("%w: key %s: %w", storepack.ErrUnreachable, id, err)
 	}
 	stale, err := ring.Import(ctx, b)
+	if errors.Is(err, keys.ErrRing) && !keys.IsExport(b) && h.restoreKey(ctx, id) == nil {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("key %s of the bucket: %w", id, err)
 	}
@@ -61,6 +65,51 @@ func (h *Objects) importKey(ctx context.Context, id keys.ID) error {
 		return fmt.Errorf("key %s of the bucket: wrap again: %w", id, err)
 	}
 	h.s.Opt.Logger.Info("replica: a data key in the bucket was rewrapped", "key", id)
+	return nil
+}
+
+// restoreKey writes the ring's copy of a key to the bucket.
+func (h *Objects) restoreKey(ctx context.Context, id keys.ID) error {
+	if h.s.Opt.Keys == nil {
+		return keys.ErrKey
+	}
+	b, err := h.s.Opt.Keys.Export(id)
+	if err == nil {
+		err = h.bucket.PutKey(ctx, id, b, false)
+	}
+	if err == nil {
+		h.s.Opt.Logger.Warn("replica: the bucket had no intact copy of a data key, so this node's copy was uploaded", "key", id)
+	}
+	return err
+}
+
+// RepairKeys uploads this node's data keys that are damaged or missing in the bucket, for the groups that have objects. Without them,
+// the objects could not be read after the loss of the nodes.
+func (h *Objects) RepairKeys(ctx context.Context) error {
+	if !h.s.Opt.Keys.Encrypting() {
+		return nil
+	}
+	if err := h.syncKeys(ctx); err != nil {
+		return err
+	}
+	hasObjects := map[ident.GroupID]bool{}
+	h.mu.Lock()
+	for _, o := range h.byNumber {
+		hasObjects[o.Group] = true
+	}
+	h.mu.Unlock()
+	for _, key := range h.s.Opt.Keys.List() {
+		if !hasObjects[key.Group] {
+			continue
+		}
+		b, err := h.bucket.Key(ctx, key.ID)
+		if errors.Is(err, bucket.ErrNotFound) || err == nil && !keys.IsExport(b) {
+			err = h.restoreKey(ctx, key.ID)
+		}
+		if err != nil {
+			return fmt.Errorf("key %s: %w", key.ID, err)
+		}
+	}
 	return nil
 }
 
@@ -95,6 +144,13 @@ func (h *Objects) Open(encrypted, with []byte) ([]byte, error) {
 		}
 	}
 	return ring.Open(encrypted, with)
+}
+
+// CheckCatalogue reads the catalogue of an object. Without the leaves and the nonce in it, only a node that has indexed the
+// object can use it.
+func (h *Objects) CheckCatalogue(ctx context.Context, o BucketObject) error {
+	_, err := h.catalogue(ctx, o)
+	return err
 }
 
 // Nonce implements storepack.Remote. If the index has no nonce for the object, as with an index written by an older release, the

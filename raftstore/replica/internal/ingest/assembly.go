@@ -156,7 +156,7 @@ func (a *assembly) growTails() error {
 func (a *assembly) old(id ident.VolumeID) codec.View {
 	if a.base != nil && !a.e.Commit.IsResync() {
 		if old := a.base.Find(id); old != nil { // a deleted volume can still be the source of a copy
-			return &baseView{a: a, view: a.s.View(old, a.base.Number).WithStandby(a.point.Group, id).ForManyCalls()}
+			return &baseView{a: a, view: a.s.View(old, a.base.Number).WithStandby(a.point.Group, id).ForIngestion().ForManyCalls()}
 		}
 	}
 	return nil

@@ -52,11 +52,11 @@ func (b *fixBatch) has(slot uint64, at index.Loc) bool {
 
 func (b *fixBatch) full() bool { return b.bytes >= store.BatchBytes }
 
-// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block first. It does not hold the work lock,
-// so reading blocks, possibly from the bucket, does not delay new points.
-func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte) error {
+// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block first. It considers only the locations
+// that among accepts. It does not hold the work lock, so reading blocks, possibly from the bucket, does not delay new points.
+func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, among func(index.Loc) bool) error {
 	return k.withMover(func(m *index.Mover) error {
-		fixes, err := k.fixes(m, b.numbers, slot, first, content)
+		fixes, err := k.fixes(m, b.numbers, slot, first, content, among)
 		if err != nil || len(fixes) == 0 {
 			return err
 		}
@@ -81,7 +81,7 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 }
 
 // fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
-func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte) (map[index.Loc]fix, error) {
+func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte, among func(index.Loc) bool) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
 	for _, volume := range numbers {
 		entries, err := m.Entries(volume, slot)
@@ -92,7 +92,7 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
 				b := &entries[e].Slot[i]
 				data := content[(i-first)*leaf.BlockSize : min((i-first+1)*leaf.BlockSize, len(content))]
-				if b.IsZero() || leaf.Of(data) != b.Leaf {
+				if b.IsZero() || !among(b.Loc) || leaf.Of(data) != b.Leaf {
 					continue
 				}
 				if _, err := k.read(b); !store.IsDamage(err) {

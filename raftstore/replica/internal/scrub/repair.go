@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
-	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
@@ -41,7 +39,7 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	}
 	total := int64(0)
 	err = k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
-		if err := k.collect(b, slot, first, part); err != nil || !b.full() {
+		if err := k.collect(b, slot, first, part, func(index.Loc) bool { return true }); err != nil || !b.full() {
 			return err
 		}
 		n, err := k.commit(b)
@@ -131,7 +129,10 @@ func (k *pass) queueRepair(x suspect, unreadable []badBlock, d Damage, v *scrubV
 	if slices.ContainsFunc(unreadable, func(b badBlock) bool { return !q.batch.has(x.Slot, b.at) }) {
 		var content []byte
 		content, err = k.fetch(x, v, p)
-		err = cmp.Or(k.collect(q.batch, x.Slot, x.first, content), err)
+		own := func(at index.Loc) bool { // another point may have other content with the same leaf
+			return slices.ContainsFunc(unreadable, func(b badBlock) bool { return b.at == at })
+		}
+		err = cmp.Or(k.collect(q.batch, x.Slot, x.first, content, own), err)
 	}
 	if q.waiting = append(q.waiting, queuedRepair{x, d, err}); q.batch.full() || len(q.waiting) == queuedMax {
 		k.finishRepairs()
@@ -148,6 +149,9 @@ func (k *pass) finishRepairs() {
 	k.report.Repaired += n
 	for _, r := range q.waiting {
 		if left, err := k.unreadable(r.suspect); err != nil || len(left) > 0 {
+			for _, b := range left {
+				k.unresolved[b.at.Pack] = true
+			}
 			for _, d := range r.damage.only(left) {
 				k.addUnrepaired(d, cmp.Or(r.err, storeErr, err, errNoCopy))
 			}
@@ -155,7 +159,10 @@ func (k *pass) finishRepairs() {
 	}
 }
 
-var errNoCopy = errors.New("no other replica and no standby disk has the content")
+var (
+	errNoCopy = errors.New("no other replica and no standby disk has the content")
+	errLocked = errors.New("no other replica has the content, and a locked group is not repaired from standby disks")
+)
 
 // only narrows d to the given blocks, if there are any.
 func (d Damage) only(blocks []badBlock) (parts []Damage) {
@@ -174,45 +181,24 @@ func (k *pass) addUnrepaired(d Damage, why error) {
 	k.add(d)
 }
 
-// repairTimeout limits the time for reading one range from a peer.
-const repairTimeout = time.Minute
-
 // fetch returns the suspect's blocks at the point p, as far as any source has them. The error says why some are missing.
 func (k *pass) fetch(x suspect, v *scrubVolume, p *index.Point) ([]byte, error) {
 	rec := p.Find(v.id)
 	if rec == nil {
 		return nil, fmt.Errorf("%w: %s", store.ErrNoVolume, v.id)
 	}
-	first, blocks := x.Slot*index.SlotBlocks+uint64(x.first), make([]index.Block, x.count)
-	if err := k.s.View(rec, p.Number).Blocks(first, blocks); err != nil {
-		return nil, err
-	}
 	why := errNoCopy
-	content, complete := k.s.Salvage(v.group, v.id, rec.Size, int64(first)*leaf.BlockSize, blocks, func(b []byte, off int64) bool {
-		if k.peer == nil {
-			return false
+	if k.s.Locked(v.group) {
+		why = errLocked
+	}
+	content, complete, err := k.s.View(rec, p.Number).WithSalvage(v.group, v.id).WithReplicas(func(b []byte, off int64) bool {
+		if err := k.s.ReadPeer(k.ctx, p.Point, v.id, b, off); !errors.Is(err, store.ErrNoReplica) {
+			why = cmp.Or(err, fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, len(b), off))
 		}
-		why = cmp.Or(k.readPeer(p.Point, v.id, b, off), fmt.Errorf("%w: the peer has other content for %d bytes at %d", store.ErrMismatch, len(b), off))
 		return true
-	})
+	}).Salvage(x.Slot*index.SlotBlocks+uint64(x.first), x.count)
 	if complete {
 		return content, nil
 	}
-	return content, why
-}
-
-// readPeer fills b from the other replicas. If they have damage too, it reads the blocks that they still have.
-func (k *pass) readPeer(p ident.Point, v ident.VolumeID, b []byte, off int64) error {
-	ctx, cancel := context.WithTimeout(k.ctx, repairTimeout)
-	defer cancel()
-	got, err := k.peer.ReadPoint(ctx, p, v, off, len(b))
-	copy(b, got)
-	for at := 0; errors.Is(err, rpc.ErrDamaged) && at < len(b); at += leaf.BlockSize {
-		got, _ = k.peer.ReadPoint(ctx, p, v, off+int64(at), min(leaf.BlockSize, len(b)-at)) // err already reports the damage
-		copy(b[at:], got)
-	}
-	if errors.Is(err, store.ErrNoReplica) {
-		return errNoCopy
-	}
-	return err
+	return content, cmp.Or(err, why)
 }

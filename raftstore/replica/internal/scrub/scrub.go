@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+
+	"golang.org/x/time/rate"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -49,28 +52,25 @@ type Report struct {
 	Locked []error
 }
 
-// Peer reads points from another replica.
-type Peer interface {
-	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
-}
-
-// Scrubber finds and repairs damage. It keeps no state between calls and is safe for concurrent use.
+// Scrubber finds and repairs damage. It is safe for concurrent use.
 type Scrubber struct {
 	s      *store.Store
 	groups *group.Table
 	bucket *cloud.Objects
-	peer   Peer
+	checks *rate.Limiter // frames that Rescue may read without a known reason
 }
 
-// New returns a Scrubber. bucket and peer are nil if there is no bucket or no other replica.
-func New(s *store.Store, groups *group.Table, bucket *cloud.Objects, peer Peer) *Scrubber {
-	return &Scrubber{s: s, groups: groups, bucket: bucket, peer: peer}
+// New returns a Scrubber. bucket is nil if there is no bucket.
+func New(s *store.Store, groups *group.Table, bucket *cloud.Objects) *Scrubber {
+	return &Scrubber{s: s, groups: groups, bucket: bucket, checks: rate.NewLimiter(checksPerSecond, checksBurst)}
 }
 
-// Scrub checks all stored data, repairs what it can and reports the rest. With local, it does not read the bucket's objects.
+// Scrub checks all stored data, repairs what it can and reports the rest. With local, it reads only those objects of the bucket
+// that are known to be damaged.
 func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) (Report, error) {
-	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, peer: s.peer, ctx: ctx, local: local,
-		limiter: ratelimit.New(bytesPerSecond), bad: map[uint32]bool{}, known: map[storepack.Ref]error{}}
+	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, ctx: ctx, local: local,
+		limiter: ratelimit.New(bytesPerSecond), bad: s.s.DamagedPacks.All(), ends: map[uint32]uint32{}, unresolved: map[uint32]bool{},
+		unusable: map[uint32]error{}, known: map[storepack.Ref]error{}}
 	if err := k.readPacks(); err != nil {
 		return k.report, err
 	}
@@ -80,7 +80,15 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) 
 	if err := k.readIndex(); err != nil {
 		return k.report, err
 	}
-	return k.report, k.resolve(true)
+	if err := k.resolve(true); err != nil {
+		return k.report, err
+	}
+	for no, bad := range k.bad {
+		if bad && !k.unresolved[no] {
+			s.s.DamagedPacks.Remove(no)
+		}
+	}
+	return k.report, k.incomplete
 }
 
 // pass is the state of one scrub or repair.
@@ -88,15 +96,19 @@ type pass struct {
 	s       *store.Store
 	groups  *group.Table
 	bucket  *cloud.Objects // nil if there is no bucket
-	peer    Peer           // nil if there is no other replica
 	ctx     context.Context
-	local   bool // do not read objects in the bucket
+	local   bool // read only the objects in the bucket that are known to be damaged
 	limiter ratelimit.Limiter
 	bad     map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
 	known   map[storepack.Ref]error // results of reading single frames of damaged packs
+	ends    map[uint32]uint32       // for each local pack that was read, the end of its last frame
 	found   []suspect
 	repairs repairQueue
 	report  Report
+
+	unusable   map[uint32]error // objects with a damaged catalogue; even their readable blocks are stored again
+	unresolved map[uint32]bool  // packs that still have unreadable blocks
+	incomplete error            // why a damaged object could not be checked again
 }
 
 // suspect is a run of blocks in an index entry that could not be read.
@@ -115,7 +127,8 @@ func (k *pass) readPacks() error {
 		if err := k.limiter.Wait(k.ctx, bytes); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
-		err := k.s.PackStore.Scan(no, func(_ storepack.Ref, typ uint8, payload []byte) error {
+		err := k.s.PackStore.Scan(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
+			k.ends[no] = ref.At + ref.Len
 			if typ == storepack.TypePoint {
 				return nil
 			}
@@ -124,9 +137,21 @@ func (k *pass) readPacks() error {
 		})
 		k.report.Packs++
 		k.report.Bytes += bytes
-		k.bad[no] = err != nil && !k.keyMissing(err)
+		missing := k.keyMissing(err)
+		if missing {
+			k.ends[no] = math.MaxUint32
+		}
+		k.noteRead(no, err != nil && !missing)
 	}
 	return nil
+}
+
+// noteRead records the result of reading a pack. Damage is published at once, because the repair may be hours away.
+func (k *pass) noteRead(no uint32, damaged bool) {
+	k.bad[no] = k.bad[no] || damaged
+	if damaged {
+		k.s.DamagedPacks.Add(no)
+	}
 }
 
 // keyMissing reports whether err is about a missing key, and if so adds it to the report. Whether such a pack is also damaged is
@@ -175,7 +200,7 @@ func (k *pass) block(b *index.Block) error {
 		return nil
 	}
 	bad, there := k.bad[b.Loc.Pack]
-	if there && !bad {
+	if there && !bad && (storepack.IsShared(b.Loc.Pack) || b.Loc.At < k.ends[b.Loc.Pack]) { // a pack may be cut off between two frames
 		return nil
 	}
 	err, known := k.known[b.Loc.Ref]
@@ -184,12 +209,21 @@ func (k *pass) block(b *index.Block) error {
 			err = nil
 		}
 		k.known[b.Loc.Ref] = err
+		if store.IsDamage(err) {
+			k.noteRead(b.Loc.Pack, true)
+			if !there && storepack.IsShared(b.Loc.Pack) { // the object was not listed yet, so the next scrub must check all of it
+				k.unresolved[b.Loc.Pack] = true
+			}
+		}
 	}
 	return err
 }
 
 // read reads a block, bypassing the cache.
 func (k *pass) read(b *index.Block) ([]byte, error) {
+	if err := k.unusable[b.Loc.Pack]; err != nil {
+		return nil, err
+	}
 	f, err := k.s.PackStore.ReadUncached(b.Loc.Ref)
 	if err != nil {
 		return nil, err
@@ -335,14 +369,17 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 }
 
 // readObjects downloads every object that this node's index refers to, and checks it against its name. A local scrub assumes that
-// the objects are intact.
+// the objects without known damage are intact.
 func (k *pass) readObjects() error {
 	h := k.bucket
 	if h == nil {
 		return nil
 	}
+	if err := h.RepairKeys(k.ctx); err != nil {
+		k.s.Opt.Logger.Error("scrub: the data keys in the bucket could not be checked", "err", err)
+	}
 	for _, no := range h.Numbers() {
-		if k.local {
+		if k.local && !k.bad[no] {
 			k.bad[no] = false
 			continue
 		}
@@ -358,12 +395,20 @@ func (k *pass) readObjects() error {
 		case err == nil:
 		case errors.Is(err, bucket.ErrNotFound), errors.Is(err, bucket.ErrDamaged):
 			k.s.Opt.Logger.Error("scrub: an object of the bucket is damaged or missing", "object", o.ID, "err", err)
+			if err := h.CheckCatalogue(k.ctx, o); store.IsDamage(err) {
+				k.unusable[no] = err
+			}
 		default:
-			return fmt.Errorf("scrub: object %s cannot be read: %w", o.ID, err)
+			k.incomplete = fmt.Errorf("scrub: object %s cannot be read: %w", o.ID, err)
+			if !k.local {
+				return k.incomplete
+			}
+			k.bad[no] = false // the local packs must still be repaired
+			continue
 		}
 		k.report.Packs++
 		k.report.Bytes += int64(o.Size)
-		k.bad[no] = err != nil
+		k.noteRead(no, err != nil)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package standby
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,9 @@ func (f *follower) run(ctx context.Context) {
 	if !f.begin(ctx) {
 		return
 	}
+	var refilling sync.WaitGroup
+	defer refilling.Wait()
+	refilling.Go(func() { f.refill(ctx) })
 	wait := followRetry.First
 	var again <-chan time.Time
 	for {
@@ -71,6 +75,34 @@ func (f *follower) run(ctx context.Context) {
 			again = time.After(wait)
 			wait = followRetry.Next(wait)
 		}
+	}
+}
+
+// The pause between two attempts to read a disk's lost blocks is refillEvery, or refillPause times as long as the attempt took, to
+// spare a failing disk.
+const (
+	refillEvery = 10 * time.Second
+	refillPause = 20
+)
+
+// refill tries the disk's lost blocks again and again, because any repair source may become reachable.
+func (f *follower) refill(ctx context.Context) {
+	for pause := refillEvery; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.leaving:
+			return
+		case <-time.After(pause):
+		}
+		began, applied := time.Now(), f.d.Status().AppliedBytes
+		if len(f.d.Status().Lost) == 0 {
+			continue
+		}
+		if err := f.d.Refill(ctx, &volume{f: f}); err != nil || f.d.Status().AppliedBytes != applied {
+			f.signal() // Follow completes or reports a failed change, and notifies the waiters
+		}
+		pause = max(refillEvery, refillPause*time.Since(began))
 	}
 }
 

@@ -21,6 +21,7 @@ type Manager struct {
 	s            *store.Store
 	groups       *group.Table
 	openBacking  disk.OpenBackingFunc
+	rescue       disk.RescueFunc
 	precedence   disk.Scheduler
 	specsChanged chan struct{} // has a buffer of one
 
@@ -33,8 +34,8 @@ type Manager struct {
 }
 
 // NewManager returns a Manager without disks.
-func NewManager(s *store.Store, groups *group.Table, open disk.OpenBackingFunc) *Manager {
-	return &Manager{s: s, groups: groups, openBacking: open, specsChanged: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
+func NewManager(s *store.Store, groups *group.Table, open disk.OpenBackingFunc, rescue disk.RescueFunc) *Manager {
+	return &Manager{s: s, groups: groups, openBacking: open, rescue: rescue, specsChanged: make(chan struct{}, 1), byID: map[ident.UUID]*follower{},
 		detaching: map[*follower]bool{}, torn: map[ident.UUID]disk.Status{}}
 }
 
@@ -131,7 +132,7 @@ func (m *Manager) add(spec disk.Spec) error {
 		return err
 	}
 	d, err := disk.New(spec, disk.Options{Dir: m.s.Path("disks"), FS: m.s.Opt.FS, OpenBacking: m.openBacking,
-		Precedence: &m.precedence, Logger: m.s.Opt.Logger})
+		Precedence: &m.precedence, Logger: m.s.Opt.Logger, Rescue: m.rescue})
 	if err != nil {
 		return err
 	}

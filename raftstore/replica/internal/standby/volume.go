@@ -2,6 +2,8 @@ package standby
 
 import (
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -26,7 +28,17 @@ func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
 
 func (v *volume) content(h *store.Point) *content {
 	spec := v.f.d.Spec()
-	return &content{stored: h, view: v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).ForManyCalls()}
+	var unresponsive atomic.Bool // waiting for a node once for each lost block would take hours
+	replicas := func(p []byte, off int64) bool {
+		if unresponsive.Load() {
+			return false
+		}
+		began := time.Now()
+		err := v.f.s.ReadPeer(v.f.ctx, h.Point.Point, spec.Volume, p, off)
+		unresponsive.Store(err != nil && time.Since(began) > stallMax)
+		return true
+	}
+	return &content{stored: h, view: v.f.s.View(h.Find(spec.Volume), h.Number).WithSalvage(spec.Group, spec.Volume).WithReplicas(replicas).ForManyCalls()}
 }
 
 func (v *volume) At(p ident.Point) (disk.Content, error) {
@@ -76,7 +88,13 @@ func (c *content) State() leaf.State {
 	return leaf.State{}
 }
 
-func (c *content) ReadAt(p []byte, off int64) error { return c.view.ReadAt(p, off) }
+func (c *content) ReadAt(p []byte, off int64) error {
+	err := c.view.ReadAt(p, off)
+	if store.IsDamage(err) {
+		return fmt.Errorf("%w: %w", disk.ErrLost, err)
+	}
+	return err
+}
 
 func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
 	b := make([]index.Block, len(out))

@@ -1,53 +1,117 @@
 package store
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// RepairSource fills p with what may be the content of a volume at off, and reports whether it did. It is not trusted.
-type RepairSource func(p []byte, off int64) bool
-
-// repairSources lists the copies of a volume that this node has outside the store: its standby disks, and the disk that it has
-// detached last.
-func (s *Store) repairSources(key volumeOf) (sources []RepairSource) {
-	s.Standbys.mu.RLock()
-	defer s.Standbys.mu.RUnlock()
-	for _, d := range s.Standbys.of[key] {
-		sources = append(sources, d.Salvage)
+// repairSources is the node's list of the sources for a block that is damaged in its store packs or in the bucket, in the order in
+// which they are asked. The gateway comes last, with its partner and the protected machine behind it. A node cannot call a gateway,
+// so the gateway offers its content after a scrub; see scrub.Scrubber.RepairFrom.
+func (w *View) repairSources() (sources []disk.Copy) {
+	if !w.distrusts() {
+		sources = slices.Concat([]disk.Copy{w.readNewestPoint}, w.attachedDisks(), w.detachedDisk())
 	}
-	return append(sources, func(p []byte, off int64) bool {
-		left, err := disk.ReadLeft(s.Opt.FS, s.Path("disks"), key.id)
-		return err == nil && left.Salvage(p, off)
-	})
+	if w.replicas != nil {
+		sources = append(sources, w.replicas)
+	}
+	return sources
+}
+
+// Locked reports whether a group has, or may have, a retention lock. A leaf can be forged, so it does not prove that content which
+// the source site has written later is that of a locked point.
+func (s *Store) Locked(g ident.GroupID) bool { return s.Opt.Locked != nil && s.Opt.Locked(g) }
+
+// distrusts reports whether w must not use the copies that the source site can change. That holds for every point of a locked
+// group, because the points share blocks, and other replicas repair theirs from any of them.
+func (w *View) distrusts() bool { return !w.ingests && w.s.Locked(w.copies.group) }
+
+// readNewestPoint reads the newest point, which has its own copy of a block if the gateway has sent the block again.
+func (w *View) readNewestPoint(p []byte, off int64) bool {
+	newest, err := w.s.Index.Points.Newest(w.copies.group)
+	if err != nil || newest.Number == w.number || newest.Find(w.copies.id) == nil {
+		return false
+	}
+	view := w.s.View(newest.Find(w.copies.id), newest.Number)
+	for block := range slices.Chunk(p, leaf.BlockSize) {
+		_, _ = view.read(block, off, readOptions{}) // the caller verifies each block
+		off += leaf.BlockSize
+	}
+	return true
+}
+
+func (w *View) attachedDisks() (copies []disk.Copy) {
+	w.s.Standbys.mu.RLock()
+	disks := slices.Clone(w.s.Standbys.of[w.copies])
+	w.s.Standbys.mu.RUnlock()
+	for _, d := range disks {
+		copies = append(copies, d.Copies()...)
+	}
+	return copies
+}
+
+func (w *View) detachedDisk() []disk.Copy {
+	left, _ := disk.ReadLeft(w.s.Opt.FS, w.s.Path("disks"), w.copies.id) // the zero value has no copies
+	return left.Copies(w.s.Opt.FS, w.s.Path("disks"))
+}
+
+// Peer reads points from the other replicas, each of which uses its own standby disks.
+type Peer interface {
+	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
+}
+
+// peerTimeout limits the time for reading one range from the other replicas.
+const peerTimeout = time.Minute
+
+// ReadPeer fills b from the other replicas. If they have damage too, it reads the blocks that they still have, and returns the error.
+func (s *Store) ReadPeer(ctx context.Context, p ident.Point, v ident.VolumeID, b []byte, off int64) error {
+	if s.Opt.Peer == nil {
+		return ErrNoReplica
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	got, err := s.Opt.Peer.ReadPoint(ctx, p, v, off, len(b))
+	copy(b, got)
+	for at := 0; errors.Is(err, rpc.ErrDamaged) && len(b) > leaf.BlockSize && at < len(b); at += leaf.BlockSize {
+		got, _ = s.Opt.Peer.ReadPoint(ctx, p, v, off+int64(at), min(leaf.BlockSize, len(b)-at)) // err already reports the damage
+		copy(b[at:], got)
+	}
+	return err
 }
 
 // ReadBlock fills p, which has leaf.BlockSize bytes, with a block. Unlike BlockData, it also reads an intact block of a damaged frame
 // that is neither compressed nor encrypted.
 func (s *Store) ReadBlock(k index.Block, p []byte) error { return s.ReadSlot(&index.Slot{k}, p, 0, 0) }
 
-// Salvage returns the content of consecutive blocks of one slot, which begin at off in a volume of size bytes. It takes each block
-// from the first source whose bytes match the block's leaf: the store with its caches and the bucket, the node's standby disks, and
-// then the sources in remote. If no source has a block, it is zero, and complete is false.
-func (s *Store) Salvage(g ident.GroupID, v ident.VolumeID, size, off int64, blocks []index.Block, remote ...RepairSource) (content []byte, complete bool) {
-	content = make([]byte, len(blocks)*leaf.BlockSize)
+// Salvage returns count blocks of one slot, starting at block first of the volume. It takes each block from the store, or else
+// from the first repair source whose bytes match the block's leaf. If no source has a block, it is zero, and complete is false.
+func (w *View) Salvage(first uint64, count int) (content []byte, complete bool, err error) {
+	blocks, off := make([]index.Block, count), int64(first)*leaf.BlockSize
+	if err := w.Blocks(first, blocks); err != nil {
+		return nil, false, err
+	}
+	content = make([]byte, count*leaf.BlockSize)
 	var missing []int
 	for i := range blocks {
-		if block := content[i*leaf.BlockSize:][:leaf.BlockSize]; s.ReadBlock(blocks[i], block) != nil {
+		if block := content[i*leaf.BlockSize:][:leaf.BlockSize]; w.s.ReadBlock(blocks[i], block) != nil {
 			clear(block)
 			missing = append(missing, i)
 		}
 	}
-	for _, read := range append(s.repairSources(volumeOf{g, v}), remote...) {
+	for _, read := range w.repairSources() {
 		if len(missing) == 0 {
 			break
 		}
 		candidate := make([]byte, len(content))
-		if !read(candidate[:max(0, min(int64(len(candidate)), size-off))], off) {
+		if !read(candidate[:max(0, min(int64(len(candidate)), w.size-off))], off) {
 			continue
 		}
 		missing = slices.DeleteFunc(missing, func(i int) bool {
@@ -59,7 +123,7 @@ func (s *Store) Salvage(g ident.GroupID, v ident.VolumeID, size, off int64, bloc
 			return good
 		})
 	}
-	return content, len(missing) == 0
+	return content, len(missing) == 0, nil
 }
 
 // WithSalvage returns a View that takes the blocks which are damaged in the store from the node's other copies of the volume v in
@@ -69,21 +133,30 @@ func (w View) WithSalvage(g ident.GroupID, v ident.VolumeID) *View {
 	return &w
 }
 
+// WithReplicas returns a View that also asks the other replicas, through read. It must not serve their calls, or two nodes with
+// the same damage would ask each other without end.
+func (w View) WithReplicas(read disk.Copy) *View {
+	w.replicas = read
+	return &w
+}
+
+// ForIngestion returns a View that uses standby disks even in a locked group. The source site chooses the content of a new point anyway.
+func (w View) ForIngestion() *View {
+	w.ingests = true
+	return &w
+}
+
 // salvage fills the part of p that lies in the slot at off, after a read has failed with cause. It returns the length of that part,
 // or 0 if it could not be filled.
 func (w *View) salvage(p []byte, off int64, cause error) int {
 	if w.copies == (volumeOf{}) || !IsDamage(cause) {
 		return 0
 	}
-	at, skip := int(off%index.SlotBytes), off%leaf.BlockSize
+	at := int(off % index.SlotBytes)
 	want := blocksOf(at, min(len(p), index.SlotBytes-at))
-	blocks := make([]index.Block, want.end-want.first)
-	if w.Blocks(uint64(off/leaf.BlockSize), blocks) != nil {
+	content, complete, err := w.Salvage(uint64(off/leaf.BlockSize), want.end-want.first)
+	if err != nil || !complete {
 		return 0
 	}
-	content, complete := w.s.Salvage(w.copies.group, w.copies.id, w.size, off-skip, blocks)
-	if !complete {
-		return 0
-	}
-	return copy(p, content[skip:])
+	return copy(p, content[off%leaf.BlockSize:])
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 )
 
@@ -13,7 +14,7 @@ import (
 type Standby interface {
 	PeekNumber() uint64
 	Peek(p []byte, off int64) bool
-	Salvage(p []byte, off int64) bool
+	Copies() []disk.Copy
 	Prefetch(off, n int64)
 }
 
@@ -68,7 +69,7 @@ func (w *View) onStandby(r *index.Reader, slot uint64, s *index.Slot, written ui
 		return nil, span{}
 	}
 	d, number := w.s.Standbys.newest(w.standby)
-	if d == nil {
+	if d == nil || w.distrusts() {
 		return nil, span{}
 	}
 	held := s

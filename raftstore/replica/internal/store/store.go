@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -27,6 +28,8 @@ type Options struct {
 	Nice         int
 	ReserveBytes int64
 	HasBucket    bool // store packs are uploaded to a bucket
+	Peer         Peer
+	Locked       func(ident.GroupID) bool
 
 	FrameCacheBytes int64
 	IndexCacheBytes int64
@@ -36,12 +39,13 @@ type Options struct {
 // Store is the snapshot index and the store packs of a node. The other packages use both directly, and each does its own locking.
 // The exported fields must not be assigned after Open.
 type Store struct {
-	Opt       Options
-	Ctx       context.Context // ends when the replica is closed
-	Index     *index.DB
-	PackStore *storepack.Store
-	Poisoned  Poisoned // usable after its Load
-	Standbys  Standbys
+	Opt          Options
+	Ctx          context.Context // ends when the replica is closed
+	Index        *index.DB
+	PackStore    *storepack.Store
+	Poisoned     Poisoned // usable after its Load
+	Standbys     Standbys
+	DamagedPacks DamagedPacks // usable after its Load
 
 	readers keptReaders
 	closeMu sync.RWMutex // read-locked by WhileOpen

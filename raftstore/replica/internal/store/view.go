@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/target"
@@ -15,6 +16,7 @@ import (
 func (s *Store) BlockData(k *index.Block) ([]byte, error) {
 	f, err := s.PackStore.Read(k.Loc.Ref)
 	if err != nil {
+		s.DamagedPacks.Note(k.Loc.Pack, err)
 		return nil, err
 	}
 	return FrameBlock(f, k)
@@ -41,6 +43,9 @@ type View struct {
 	standby volumeOf // the volume whose standby disks are read; zero if only the store is read
 	copies  volumeOf // the volume whose other copies stand in for damaged blocks; zero if damage is an error
 	keeps   bool     // index readers are kept between calls
+
+	replicas disk.Copy // reads the point from the other replicas; nil if they are not asked
+	ingests  bool      // the content only becomes part of a new point
 }
 
 // View returns the content of a volume at the point with the given number.
@@ -233,6 +238,7 @@ func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
 			var err error
 			if f == nil || ref != k.Loc.Ref {
 				if f, err = s.PackStore.Read(k.Loc.Ref); err != nil {
+					s.DamagedPacks.Note(k.Loc.Pack, err)
 					return ReadError(off, int64(n), err)
 				}
 				ref = k.Loc.Ref

@@ -1,0 +1,121 @@
+package replica
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/target"
+)
+
+func (n *node) firstPack(t *testing.T) string {
+	packs, err := filepath.Glob(filepath.Join(n.opt.Dir, "store", "*.pack"))
+	if len(packs) == 0 {
+		t.Fatalf("no store packs: %v", err)
+	}
+	return packs[0]
+}
+
+// An update of a standby disk replaces the only good copy of blocks whose damage no read has found yet. A locked group keeps them
+// outside the store until the lock is removed.
+func TestUpdateKeepsTheLastCopy(t *testing.T) {
+	for _, locked := range []bool{false, true} {
+		c := newStandbyCase(t)
+		c.locked.Store(locked)
+		damage(t, vfs.Default, c.firstPack(t), 1000)
+		c.v.write(0, c.src.random(len(c.v.content)))
+		c.shows(c.spec, c.ingest(true))
+		if r := mustScrub(t, c.node); locked != (len(r.Damages) > 0) {
+			t.Errorf("locked %v: the scrub reports %+v", locked, r)
+		}
+		c.locked.Store(false)
+		if r := mustScrub(t, c.node); len(r.Damages) > 0 || len(c.store.DamagedPacks.All()) > 0 {
+			t.Errorf("locked %v: damage remains: %+v", locked, r)
+		}
+		c.check(c.first)
+	}
+}
+
+// sameLeaf returns two different blocks with one leaf. XXH3 adds each word of a block to one sum, and the product of its halves,
+// each combined with a public constant, to another. Words that cancel half of their constant can therefore be swapped in the other half.
+func sameLeaf(t *testing.T) (a, b []byte) {
+	a = bytes.Repeat([]byte{1}, leaf.BlockSize)
+	copy(a, []byte{0xb8, 0xfe, 0x6c, 0x39})
+	copy(a[64:], []byte{0x7c, 0x01, 0x81, 0x2c})
+	b = bytes.Clone(a)
+	a[4], b[68] = 2, 2
+	if leaf.Of(a) != leaf.Of(b) {
+		t.Fatal("the leaves differ")
+	}
+	return a, b
+}
+
+// TestLockedPointIgnoresEqualLeaf checks G18. Later content with the leaf of a locked block is neither read nor stored in its place.
+func TestLockedPointIgnoresEqualLeaf(t *testing.T) {
+	c := newStandbyCase(t)
+	c.locked.Store(true)
+	original, later := sameLeaf(t)
+	c.v.write(0, original)
+	p := c.ingest(true)
+	c.close() // the next points get new packs
+	packs, _ := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*.pack"))
+	c.open()
+	c.SetDisks([]DiskSpec{c.spec})
+	for _, block := range [][]byte{c.src.random(leaf.BlockSize), later} {
+		c.v.write(0, block)
+		c.ingest(true)
+	}
+	c.check(p)
+	for _, name := range packs {
+		if err := os.Truncate(name, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r := mustScrub(t, c.node)
+	c.readsBut(p, c.v.id, r.Damages)
+}
+
+// A new disk is filled past a damaged frame, and gets the rest as soon as any source has it.
+func TestNewDiskUsesEverySource(t *testing.T) {
+	for _, source := range []string{"detached disk", "gateway", "newest point"} {
+		t.Run(source, func(t *testing.T) {
+			c := newStandbyCase(t)
+			c.detachAll(t)
+			if err := os.Rename(c.spec.Place, c.spec.Place+".away"); err != nil {
+				t.Fatal(err)
+			}
+			damage(t, vfs.Default, c.firstPack(t), 1000)
+			spec, newest := c.rawDisk(c.src, c.spec.Place+".new", disk.Refuse), c.first
+			c.wait(newest, true)
+			if lost := c.Disks()[0].Lost; !slices.Equal(lost, []target.Extent{{Len: 64 << 10}}) {
+				t.Fatalf("the lost ranges are %v, want the first frame", lost)
+			}
+			var err error
+			switch content := c.first.content[c.v.id]; source {
+			case "detached disk":
+				err = os.Rename(c.spec.Place+".away", c.spec.Place)
+			case "gateway":
+				_, _, err = c.Repair(t.Context(), c.src.group, c.v.id, 0, content)
+			case "newest point":
+				c.detachAll(t)
+				for _, b := range [][]byte{make([]byte, 64<<10), content[:64<<10]} {
+					c.v.write(0, b)
+					newest = c.ingest(false)
+				}
+				c.check(c.first)
+				spec = c.rawDisk(c.src, spec.Place, disk.Refuse)
+				c.wait(newest, true)
+			}
+			if r := mustScrub(t, c.node); err != nil || len(r.Damages) > 0 || len(c.Disks()[0].Lost) > 0 {
+				t.Fatalf("scrub %+v, disks %+v: %v", r, c.Disks(), err)
+			}
+			c.shows(spec, newest)
+		})
+	}
+}
