@@ -1,10 +1,12 @@
 package appliance
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +26,8 @@ const (
 	standbyAttached  = "attached"
 	standbyReleased  = "released"  // by a failover
 	standbyUnmounted = "unmounted" // released, and missing until after the restore
+	standbyDestroyed = "destroyed"
+	standbyNone      = "none"
 )
 
 // TestDamageWithLostGatewaySweep damages the store of the only node, and restores the group on a new gateway. Each block must be
@@ -32,9 +36,9 @@ const (
 //weir:no-race
 func TestDamageWithLostGatewaySweep(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	states, damages := []string{standbyUnmounted, standbyAttached, standbyReleased}, []damagetest.Damage{damagetest.Zero, damagetest.Flip, damagetest.Truncate}
+	states, damages := []string{standbyDestroyed, standbyUnmounted, standbyAttached, standbyReleased}, []damagetest.Damage{damagetest.Zero, damagetest.Flip, damagetest.Truncate}
 	if testing.Short() {
-		states, damages = states[:1], damages[:1]
+		states, damages = states[:2], damages[:1]
 	}
 	var counts damagetest.Counts
 	for _, state := range states {
@@ -62,17 +66,19 @@ func (s *sweepSite) loseGateway(state string, how damagetest.Damage) config.Conf
 	node := start(t, api.RoleProvider, nodeConfig)
 	c.Providers = []string{nodeConfig.Listen}
 	s.config, s.System = c, start(t, api.RoleGateway, c)
-	s.ok(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: sweepVolumeBytes}))
+	s.ok(s.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: sweepVolumeBytes, BlockSize: 512}))
 	s.write("v", 0, sweepVolumeBytes)
-	s.ok(s.standbyDisks.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: s.disk}))
+	if state != standbyNone {
+		s.ok(s.standbyDisks.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: s.disk}))
+	}
 	s.ok(s.verifier.Wait(ctx, "v", quiet))
 	s.close()
 	s.config.Data = t.TempDir()
-	if state != standbyAttached {
+	if state != standbyAttached && state != standbyNone {
 		s.ok(node.failovers.Failover(ctx, api.FailoverRequest{Group: "g1/main", Force: true}, quiet))
 	}
 	stop(t, node)
-	if state == standbyUnmounted {
+	if state == standbyUnmounted || state == standbyDestroyed {
 		s.ok(nil, os.Rename(s.disk, s.disk+".away"))
 	}
 	dir, largest := filepath.Join(nodeConfig.Data, "provider", "replica", "store"), ""
@@ -111,9 +117,18 @@ func (s *sweepSite) checkRestore(node *System, state string) {
 		if !strings.Contains(health.Action, "weir scrub") {
 			t.Fatalf("the status after the restore is %+v", health)
 		}
-		s.checkNamedLoss(node, unreadable)
-		s.ok(nil, os.Rename(s.disk+".away", s.disk))
-		outcome = damagetest.ByCommand
+		lost := s.namedLoss(node, unreadable)
+		released := s.disk
+		s.fillNewDisk(lost)
+		if outcome = damagetest.ByCommand; state == standbyUnmounted {
+			s.ok(nil, os.Rename(released+".away", released))
+		} else {
+			outcome = damagetest.BlocksLost
+			s.write("v", lost[0].Off+512, 512) // replication must continue while a part is still lost
+			s.ok(s.verifier.Wait(ctx, "v", quiet))
+			s.checkDisk("v", true)
+			s.write("v", lost[0].Off, int(lost[0].Len))
+		}
 	}
 	s.ok(s.scrubber.Scrub(ctx, 0, quiet))
 	testenv.Until(t, "the volume can be read", func() bool { return s.read("v", s.want["v"]) == 0 })
@@ -123,11 +138,57 @@ func (s *sweepSite) checkRestore(node *System, state string) {
 		t.Fatalf("the new point lacks %d blocks", n)
 	}
 	testenv.Until(t, "the node reports no loss", func() bool { return !strings.Contains(node.cluster.Health().Reason, "lost blocks") })
+	if outcome != damagetest.Automatic {
+		r, err := s.verifier.Verify(ctx, "v", quiet)
+		if s.checkDisk("v", false); err != nil || !r.Equal {
+			t.Fatalf("verify: %+v, %v", r, err)
+		}
+	}
 	s.outcome = outcome
 }
 
-// checkNamedLoss checks that the lost ranges of the newest point are the unreadable blocks, and that both sites name them.
-func (s *sweepSite) checkNamedLoss(node *System, unreadable int) {
+// fillNewDisk adds a standby disk, which must lack only the lost ranges. The list of disks and verify must name them.
+func (s *sweepSite) fillNewDisk(lost []api.Range) {
+	ctx := s.t.Context()
+	s.disk += ".new"
+	s.ok(s.standbyDisks.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: s.disk}))
+	s.ok(s.verifier.Wait(ctx, "v", quiet))
+	s.checkDisk("v", true)
+	disks, err := s.standbyDisks.Disks(ctx)
+	if err != nil || !slices.Equal(disks[0].Lost, lost) {
+		s.t.Fatalf("disks %+v, %v; want the lost ranges %v", disks, err, lost)
+	}
+	r, err := s.verifier.Verify(ctx, "v", quiet)
+	if err != nil || r.Equal || !strings.Contains(r.Volumes[0].Error, fmt.Sprint("damaged data at ", lost[0].Off)) || !slices.Equal(r.Disks[0].Differ, lost) {
+		s.t.Fatalf("verify: %+v, %v; want the lost ranges %v", r, err, lost)
+	}
+}
+
+// A failover fills a new disk past damage that nothing has found before, and names it.
+//
+//weir:no-race
+func TestFailoverToNewDiskNamesLostBlocks(t *testing.T) {
+	s := &sweepSite{t: t, disk: filepath.Join(t.TempDir(), "standby.img"), want: map[string][]byte{}, rng: testenv.Rand(t)}
+	node := start(t, api.RoleProvider, s.loseGateway(standbyNone, damagetest.Zero))
+	defer stop(t, node)
+	var f api.Failover
+	testenv.Eventually(t, "the group is failed over", func() (err error) { // the node first needs a leader
+		f, err = node.failovers.Failover(t.Context(), api.FailoverRequest{Group: "g1/main", Force: true, Disks: map[string]string{"v": s.disk}}, quiet)
+		return err
+	})
+	got, err := os.ReadFile(s.disk)
+	s.ok(nil, err)
+	for off := 0; off < sweepVolumeBytes; off += leaf.BlockSize {
+		named := slices.ContainsFunc(f.LostRanges, func(r api.VolumeRange) bool { return r.Off <= int64(off) && int64(off) < r.Off+r.Len })
+		if named == bytes.Equal(got[off:][:leaf.BlockSize], s.want["v"][off:][:leaf.BlockSize]) {
+			t.Fatalf("the lost ranges %v are wrong about the block at %d", f.LostRanges, off)
+		}
+	}
+	t.Log("lost:", f.LostRanges)
+}
+
+// namedLoss returns the lost ranges of the newest point, and checks that they are the unreadable blocks, and that both sites name them.
+func (s *sweepSite) namedLoss(node *System, unreadable int) []api.Range {
 	s.ok(s.scrubber.Scrub(s.t.Context(), 0, quiet))
 	_, v, err := s.groups.Volume("v")
 	s.ok(nil, err)
@@ -146,4 +207,5 @@ func (s *sweepSite) checkNamedLoss(node *System, unreadable int) {
 		}
 		return nil
 	})
+	return lost
 }

@@ -34,6 +34,7 @@ type sweepCase struct {
 	disk   string
 	points map[ident.Point][]byte
 	older  damagetest.Files // of n1 at the first snapshot
+	onDisk []byte           // the content of the standby disk when n1 was stopped
 	rng    *rand.Rand
 
 	holding []byte // only files with these bytes are damaged
@@ -48,13 +49,16 @@ const (
 )
 
 func newSweepCase(t *testing.T, nodes int, policy string, seed uint64) *sweepCase {
-	c := startRealCluster(t, nodes)
+	return newSweepCaseOn(t, startRealCluster(t, nodes), policy, seed)
+}
+
+func newSweepCaseOn(t *testing.T, c *testCluster, policy string, seed uint64) *sweepCase {
 	s := &sweepCase{t: t, c: c, g: c.borrowingGateway("gw", sweepVolumeBytes, nil), client: c.client(), dir: filepath.Join(c.dir, "n1"),
 		disk: filepath.Join(t.TempDir(), "standby"), points: map[ident.Point][]byte{}, rng: rand.New(rand.NewPCG(seed, 0))}
 	s.g.Write(noise(1, 192<<10), 0)
 	s.g.Write(noise(5, sweepVolumeBytes-sweepBulkAt), sweepBulkAt)
 	first := s.snapshot("first")
-	if linked, err := filepath.Glob(filepath.Join(s.dir, "replica", "store", "*-*.pack")); len(linked) == 0 {
+	if linked, err := filepath.Glob(filepath.Join(s.dir, "replica", "store", "*-*.pack")); len(linked) == 0 && c.bucket == nil {
 		t.Fatalf("the node has no linked pack: %v", err)
 	}
 	group, volume := s.g.Group(), s.g.Volume()
@@ -72,7 +76,12 @@ func newSweepCase(t *testing.T, nodes int, policy string, seed uint64) *sweepCas
 	if err := s.checkDisk(); err != nil {
 		t.Fatal(err)
 	}
+	if c.bucket != nil {
+		c.inBucket()
+		c.told("n1", group)
+	}
 	c.stop("n1")
+	s.onDisk = s.g.Content()
 	return s
 }
 
@@ -223,6 +232,11 @@ func (s *sweepCase) run(kind string, how damagetest.Damage, sectors *badSectors)
 		return
 	}
 	step := s.start()
+	if s.c.bucket != nil { // scheduled scrubs skip the bucket
+		s.awaitDisk(s.g.Commit())
+		s.scrub()
+		step = "scrub"
+	}
 	for p, want := range s.points {
 		_ = s.read(p, want) // an error is allowed here
 	}
