@@ -79,6 +79,7 @@ func (n *Node) open() error {
 	n.store = store.New(n.raft, n.folder, n.remote, store.Options{
 		PackBytesMax: o.PackBytesMax, ReserveBytes: o.ReserveBytes, MemoryBytes: o.MemoryBytes, Encryption: o.Encryption,
 		DiskPlace: o.DiskPlace, DiskPlaces: o.DiskPlaces, Logger: o.Logger, RebuildIndex: n.rebuildIndex, Writeback: o.Writeback,
+		Domain: o.Lending.StoreDomain(n.raft), ColdAfter: o.coldAfter,
 	})
 	report := status.NewReporter(n.raft, n.store, n.contacts, status.ReporterOptions{
 		DataDir: o.DataDir, ReserveBytes: o.ReserveBytes, OrphanAge: o.orphanAge, KeepLastSet: o.keepLastSet,

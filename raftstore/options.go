@@ -98,6 +98,7 @@ type Options struct {
 
 	orphanAge      time.Duration // see status.ReporterOptions
 	voterGoneAfter time.Duration // default members.VoterGoneAfter
+	coldAfter      time.Duration // default replica.DefaultColdAfter
 	raftStall      time.Duration // default port.RaftStallMax
 }
 

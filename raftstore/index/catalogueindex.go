@@ -31,8 +31,9 @@ type CatalogueIndex struct {
 	it      *pebble.Iterator // nil while entries are being added
 }
 
-// bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4), frame offset (4).
-const bookKeyBytes = 20
+// bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4), frame offset (4), mask of
+// the blocks (2), position of the first one (1).
+const bookKeyBytes = 23
 
 // bookBatchBytes is the size at which a batch is committed.
 const bookBatchBytes = 1 << 20
@@ -85,19 +86,13 @@ func (b *CatalogueIndex) Add(no uint32, c *storepack.Catalogue) error {
 	if err := b.closeIter(); err != nil {
 		return err
 	}
-	for i := range c.Frames {
-		f := &c.Frames[i]
-		volume := b.number(c.Volumes[f.Volume])
-		first := 0
-		for _, s := range f.Slots {
-			n := s.DataBlocks()
-			if n == 0 {
-				continue
-			}
-			if err := b.batch.Set(bookKey(volume, s.Slot, no, f.At), bookValue(f, s, first), nil); err != nil {
+	for _, r := range c.Contents(no) {
+		volume := b.number(c.Volumes[r.Head.Volume])
+		for _, run := range r.Runs() {
+			key := append(binary.BigEndian.AppendUint16(bookKey(volume, run.Slot, r.Ref.Pack, r.Ref.At), run.Data), run.First)
+			if err := b.batch.Set(key, bookValue(r.Ref.Len, run), nil); err != nil {
 				return fmt.Errorf("temporary index of bucket objects: %w", err)
 			}
-			first += n
 		}
 	}
 	if b.batch.Len() < bookBatchBytes {
@@ -124,15 +119,10 @@ func bookKey(volume uint32, slot uint64, no, at uint32) []byte {
 
 // bookValue encodes the frame's length (4), the mask of the slot's blocks in the frame (2), the position of the first
 // of them (1), and the class (1) and leaf (8) of each.
-func bookValue(f *storepack.FrameAt, s storepack.SlotChange, first int) []byte {
-	v := binary.LittleEndian.AppendUint32(nil, f.Len)
-	v = binary.LittleEndian.AppendUint16(v, s.Data)
-	v = append(v, byte(first))
-	for _, h := range f.Blocks[first : first+s.DataBlocks()] {
-		v = append(v, byte(h.Class))
-		v = binary.LittleEndian.AppendUint64(v, uint64(h.Leaf))
-	}
-	return v
+func bookValue(frameLen uint32, run storepack.Run) []byte {
+	v := binary.LittleEndian.AppendUint32(nil, frameLen)
+	v = binary.LittleEndian.AppendUint16(v, run.Data)
+	return appendHeads(append(v, run.First), run.Blocks)
 }
 
 func (b *CatalogueIndex) flush() error {

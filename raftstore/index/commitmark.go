@@ -2,6 +2,7 @@ package index
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync"
 
@@ -42,7 +43,7 @@ func (m *commitMark) open(db *kv, fs vfs.FS, dir string) error {
 	b, _ := durable.ReadFile(fs, name, 12)
 	if len(b) == 12 && crc32c.Sum(b[:8]) == binary.LittleEndian.Uint32(b[8:]) {
 		if stored := binary.LittleEndian.Uint64(b); stored > m.last {
-			return fmt.Errorf("%w: the end of its log is lost: %d points were stored, and it knows of %d", ErrDamaged, stored, m.last)
+			return fmt.Errorf("%w: the end of its log is lost: %d updates were stored, and it knows of %d", ErrDamaged, stored, m.last)
 		}
 	}
 	if f, err := fs.OpenReadWrite(name, durable.Category); err == nil {
@@ -56,6 +57,23 @@ func (d *DB) HasNumberedPoints() bool {
 	d.mark.mu.Lock()
 	defer d.mark.mu.Unlock()
 	return d.mark.last > 0
+}
+
+// Checkpoint is like Sync, and also makes Open detect the loss of anything that was committed before. It precedes the deletion of
+// packs: an index that had silently forgotten a move would treat the only copy of the blocks as garbage.
+func (d *DB) Checkpoint() error {
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
+	b := d.db.NewBatch()
+	serial, err := d.mark.add(b, ident.GroupID{})
+	if err == nil {
+		err = b.Commit(pebble.Sync)
+	}
+	if err = errors.Join(err, b.Close(), d.lost()); err != nil {
+		return fmt.Errorf("snapshot index: sync: %w", err)
+	}
+	d.mark.durable(serial)
+	return nil
 }
 
 // add adds the next serial number to the batch that stores a point of the group, and returns it.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -19,10 +20,11 @@ import (
 // An index starts at format version 1. The version is raised before the store gets something that older builds cannot read, so
 // that they reject the index.
 const (
-	versionLoose  = 2 // frames of storepack.TypeLoose
-	versionLinked = 3 // linked packs
+	versionLoose      = 2 // frames of storepack.TypeLoose
+	versionLinked     = 3 // linked packs
+	versionReferences = 4 // entries that point to frames which do not name them
 
-	FormatVersion = versionLinked // the newest version that this build reads
+	FormatVersion = versionReferences // the newest version that this build reads
 )
 
 // ErrNoPoint means that a point is not in the index.
@@ -50,6 +52,8 @@ type DB struct {
 	cache  *pebble.Cache
 	logger *slog.Logger
 	mark   commitMark
+
+	checkpointMu sync.Mutex // keeps the serial numbers of checkpoints in order
 }
 
 // Open opens the index in dir, creating it if necessary. It returns storepack.ErrFull if the disk is too full to open

@@ -24,6 +24,9 @@ const (
 	keyVolume     = 'n' // volume number: its group and ID; kept after the last point that uses the number
 	keyPast       = 't' // group: the objects that its history in the bucket refers to
 	keySerial     = 'm' // group: the serial number of its last stored point; see commitMark
+	keyHint       = 'h' // salted leaf: a pack that has such a block; see Hints
+	keyPackState  = 'd' // pack: its PackState
+	keyExamined   = 'e' // the last pack that was examined for deduplication
 )
 
 const (

@@ -2,7 +2,6 @@ package index
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,12 +16,14 @@ import (
 type Packs struct {
 	kv *kv
 
+	stateMu sync.Mutex // serializes UpdateState
+
 	mu    sync.Mutex
 	usage map[uint32]Usage
 	dead  map[uint32]bool // packs whose last live block is gone
 }
 
-// Usage counts the blocks of a store pack.
+// Usage counts the blocks of a store pack. A shared block counts once for each of its addresses.
 type Usage struct {
 	Live  int64 // blocks that an entry refers to
 	Total int64 // blocks ever referred to
@@ -163,8 +164,10 @@ func (p *Packs) Forget(no uint32) error {
 	p.mu.Lock()
 	delete(p.usage, no)
 	p.mu.Unlock()
-	if err := errors.Join(p.kv.db.Delete(looseKey(no), pebble.NoSync), p.kv.db.Delete(packKey(no), pebble.NoSync)); err != nil {
-		return fmt.Errorf("snapshot index: %w", err)
+	for _, key := range [][]byte{looseKey(no), packStateKey(no), packKey(no)} {
+		if err := p.kv.db.Delete(key, pebble.NoSync); err != nil {
+			return fmt.Errorf("snapshot index: %w", err)
+		}
 	}
 	return nil
 }

@@ -20,6 +20,10 @@ import (
 // ErrLocal means that a point needs a block that is only in a local store pack, and not yet in the bucket.
 var ErrLocal = errors.New("a block of the point is not in the bucket yet")
 
+// pointVersionReferences replaces the version of the point records in a manifest whose entries may share blocks, so that older
+// builds refuse the manifest.
+const pointVersionReferences = 2
+
 // WriteManifest writes a group's "past": the history of its points up to number upTo, for a bucket that holds their blocks.
 // The output has the point records and each block's location. Leaves and classes are in the objects' catalogues
 // instead. WriteManifest returns the numbers of the referenced objects, with storepack.Shared set.
@@ -28,7 +32,7 @@ var ErrLocal = errors.New("a block of the point is not in the bucket yet")
 // returns ErrLocal, possibly after writing partial output.
 func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bitmap, error) {
 	p := &pastWriter{w: bufio.NewWriterSize(w, 64<<10), objects: roaring64.New(), upTo: upTo}
-	volumes := map[uint32]bool{}
+	volumes, references := map[uint32]bool{}, d.HasReferences()
 	err := d.scan(pointKey(g, 0)[:17], func(_, v []byte) error {
 		rec, err := DecodePoint(v)
 		if err != nil || rec.Forgetting || rec.Number > upTo {
@@ -36,6 +40,9 @@ func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring6
 		}
 		for _, v := range rec.Volumes {
 			volumes[v.Number] = true
+		}
+		if references {
+			v = append([]byte{pointVersionReferences}, v[1:]...)
 		}
 		p.uvarint(uint64(len(v)))
 		return p.bytes(v)
@@ -47,6 +54,9 @@ func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring6
 		}
 	}
 	p.uvarint(0)
+	if err == nil && references != d.HasReferences() {
+		err = fmt.Errorf("%w: blocks have moved meanwhile", ErrLocal)
+	}
 	if err == nil {
 		err = p.w.Flush()
 	}
@@ -136,6 +146,8 @@ type pastReader struct {
 	}
 	last Loc
 	runs []pastRun
+
+	references bool // a record had pointVersionReferences
 }
 
 // points calls f with each point record. It must be called before entries.
@@ -151,6 +163,9 @@ func (p *pastReader) points(f func(*Point) error) error {
 		var b bytes.Buffer // grows as bytes arrive, so that a corrupt length cannot exhaust memory
 		if _, err := io.CopyN(&b, p.in, int64(n)); err != nil {
 			return fmt.Errorf("%w: reading a manifest record: %w", ErrDamaged, err)
+		}
+		if b.Bytes()[0] == pointVersionReferences {
+			b.Bytes()[0], p.references = pointVersion, true
 		}
 		rec, err := DecodePoint(b.Bytes())
 		if err == nil {

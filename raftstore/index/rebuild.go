@@ -78,21 +78,21 @@ type rebuild struct {
 	wanted         map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
 }
 
-// keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, pack, frame
-// offset, and the index of the first block in the frame. The value holds the frame's length, the masks, the index of
+// keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, rank, pack, frame
+// offset, the index of the first block in the frame, and the mask of the blocks. The value holds the frame's length, the masks, the index of
 // the first block, and the classes and leaves.
 const keyFrame = 'x'
 
-const frameKeyBytes = slotKeyBytes + 9
+const frameKeyBytes = slotKeyBytes + 12
 
 // recordChange stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
 // leaves.
-func (r *rebuild) recordChange(volume uint32, slot, number uint64, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
+func (r *rebuild) recordChange(volume uint32, slot, number uint64, order rank, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
 	key := appendSlotKey(nil, volume, slot, ^number)
 	key[0] = keyFrame
-	key = binary.BigEndian.AppendUint32(key, at.Pack)
+	key = binary.BigEndian.AppendUint32(append(key, byte(order)), at.Pack)
 	key = binary.BigEndian.AppendUint32(key, at.At)
-	key = append(key, at.Block)
+	key = binary.BigEndian.AppendUint16(append(key, at.Block), data)
 	value := binary.LittleEndian.AppendUint32(nil, at.Len)
 	value = binary.LittleEndian.AppendUint16(value, data)
 	value = binary.LittleEndian.AppendUint16(value, zero)
@@ -134,21 +134,37 @@ func (r *rebuild) read(store *storepack.Store, report func(done, of int64)) erro
 			return err
 		}
 	}
-	packs := store.Packs()
+	packs, references := store.Packs(), store.ReferenceFiles()
 	of := int64(0)
 	for _, n := range packs {
 		of += n
 	}
 	for _, no := range slices.Sorted(maps.Keys(packs)) {
-		err := store.Survey(no, r.frame, func(_ storepack.Ref, err error) { r.out.Damaged = append(r.out.Damaged, err) })
+		intact := map[storepack.Ref]bool{}
+		err := store.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
+			intact[ref] = true
+			return r.frame(ref, typ, payload)
+		}, func(_ storepack.Ref, err error) { r.out.Damaged = append(r.out.Damaged, err) })
 		if errors.Is(err, storepack.ErrDamaged) { // a bad sector hides the rest of this pack; the others still count
 			r.out.Damaged = append(r.out.Damaged, err)
 		} else if err != nil {
 			return fmt.Errorf("store pack %d: %w", no, err)
 		}
+		if size, ok := references[no]; ok {
+			if err := r.references(store, no, size, intact); err != nil {
+				return err
+			}
+			delete(references, no)
+		}
 		r.out.Packs++
 		r.out.Bytes += packs[no]
 		report(r.out.Bytes, of)
+	}
+	for no, size := range references {
+		r.out.Damaged = append(r.out.Damaged, fmt.Errorf("%w: %d", storepack.ErrNotFound, no))
+		if err := r.references(store, no, size, nil); err != nil {
+			return err
+		}
 	}
 	return r.flush(pebble.NoSync)
 }
@@ -183,7 +199,7 @@ func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
 	first := 0
 	for _, c := range h.Slots {
 		n := c.DataBlocks()
-		if err := r.recordChange(h.Volume, c.Slot, h.Point, Loc{Ref: ref, Block: uint8(first)}, c.Data, c.Zero, h.Blocks[first:first+n]); err != nil {
+		if err := r.recordChange(h.Volume, c.Slot, h.Point, rankFrame, Loc{Ref: ref, Block: uint8(first)}, c.Data, c.Zero, h.Blocks[first:first+n]); err != nil {
 			return err
 		}
 		first += n
@@ -277,16 +293,16 @@ func (r *rebuild) write() error {
 			if err := r.d.Volumes.nameVolumes(r.batch, points[number]); err != nil {
 				return err
 			}
-			if !r.good[g][number] {
-				delete(points, number)
-			}
 		}
-		for _, v := range volumesOf(points) {
+		for _, v := range volumesOf(points) { // the history that was verified includes the branches of points that are left out
 			if err := r.writeVolume(g, v, usage); err != nil {
 				return err
 			}
 		}
 		for number, p := range points {
+			if !r.good[g][number] {
+				continue
+			}
 			err := errors.Join(r.put(pointKey(g, number), EncodePoint(p)),
 				r.put(identityKey(p.Point), binary.BigEndian.AppendUint64(nil, number)))
 			if err != nil {
@@ -314,6 +330,7 @@ func (r *rebuild) write() error {
 // writeVolume writes the volume's entries that are visible at some point, and its lists of changed slots.
 func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usage) error {
 	lists := map[uint32]map[uint64]*roaring64.Bitmap{} // by volume number, then by point number
+	intact := history{id: v.id, points: slices.DeleteFunc(slices.Clone(v.points), func(p *Point) bool { return !r.good[g][p.Number] })}
 	err := r.slots(g, v, func(slot uint64, s *slotHistory) error {
 		for number, entries := range s.entries {
 			var before Slot
@@ -323,7 +340,7 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 				if i+1 < len(entries) {
 					end = entries[i+1].Number
 				}
-				if !v.sees(number, e.Number, end) {
+				if !intact.sees(number, e.Number, end) {
 					continue
 				}
 				if err := r.put(appendSlotKey(nil, number, slot, e.Number), appendSlot(nil, &e.Slot)); err != nil {

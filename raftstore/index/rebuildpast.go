@@ -49,6 +49,9 @@ func (r *rebuild) past(p *Manifest) error {
 		r.newestInBucket[p.Group] = max(r.newestInBucket[p.Group], rec.Number)
 		return nil
 	})
+	if err == nil && in.references {
+		err = r.d.AllowReferences()
+	}
 	if err != nil || len(points) == 0 {
 		return err
 	}
@@ -145,7 +148,7 @@ func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) erro
 		if heads == nil {
 			continue
 		}
-		if err := r.recordChange(volume, slot, number, at, run.blocks, 0, heads); err != nil {
+		if err := r.recordChange(volume, slot, number, rankFrame, at, run.blocks, 0, heads); err != nil {
 			return err
 		}
 		zero &^= run.blocks
@@ -153,7 +156,7 @@ func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) erro
 	if zero == 0 {
 		return nil
 	}
-	return r.recordChange(volume, slot, number, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
+	return r.recordChange(volume, slot, number, rankFrame, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
 }
 
 // headsOf returns the location and block heads of a run from its object's catalogue. The heads are nil if the catalogue

@@ -101,7 +101,7 @@ func parseChange(k, v []byte) (change, error) {
 		return change{}, fmt.Errorf("%w: frame record with a key of %d bytes and a value of %d", ErrDamaged, len(k), len(v))
 	}
 	c := change{volume: binary.BigEndian.Uint32(k[1:]), slot: binary.BigEndian.Uint64(k[5:]), number: binary.BigEndian.Uint64(k[13:])}
-	c.ref = storepack.Ref{Pack: binary.BigEndian.Uint32(k[21:]), At: binary.BigEndian.Uint32(k[25:]), Len: binary.LittleEndian.Uint32(v)}
+	c.ref = storepack.Ref{Pack: binary.BigEndian.Uint32(k[22:]), At: binary.BigEndian.Uint32(k[26:]), Len: binary.LittleEndian.Uint32(v)}
 	c.data, c.zero, c.first, c.heads = binary.LittleEndian.Uint16(v[4:]), binary.LittleEndian.Uint16(v[6:]), v[8], v[9:]
 	if len(c.heads) != 9*bits.OnesCount16(c.data) {
 		return change{}, fmt.Errorf("%w: frame record with %d bytes for mask %04x", ErrDamaged, len(c.heads), c.data)

@@ -30,6 +30,9 @@ func TestSpecification(t *testing.T) {
 		"pointFixed":      pointFixed,
 		"VolumesMax":      VolumesMax,
 		"changedPartMax":  changedPartMax,
+		"hintSample":      hintSample,
+
+		"pointVersionReferences": pointVersionReferences,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)

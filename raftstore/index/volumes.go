@@ -104,6 +104,18 @@ func (d *DB) AllowLoose() error { return d.Volumes.raiseFormat(versionLoose) }
 // AllowLinked raises the version of the format, durably, so that bulk packs may be linked into the store.
 func (d *DB) AllowLinked() error { return d.Volumes.raiseFormat(versionLinked) }
 
+// AllowReferences raises the version of the format, durably, so that entries may share blocks.
+func (d *DB) AllowReferences() error { return d.Volumes.raiseFormat(versionReferences) }
+
+// HasReferences reports whether AllowReferences was ever called.
+func (d *DB) HasReferences() bool { return d.Volumes.hasFormat(versionReferences) }
+
+func (t *Volumes) hasFormat(version uint32) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.version >= version
+}
+
 func (t *Volumes) raiseFormat(to uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,6 +15,9 @@ const LevelProtection = 7
 // LevelPairs is the first feature level at which the cluster is the witness of gateway pairs.
 const LevelPairs = 8
 
+// LevelReferences is the first feature level at which objects in the bucket may refer to blocks instead of repeating them.
+const LevelReferences = 9
+
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
 // commands without asking the members, even while one is unreachable.
 type Upgrade struct {

@@ -31,6 +31,8 @@ type pool struct {
 	all   map[uint32]BucketObject
 	nodes []*node
 	deny  error // returned by Add
+
+	oldMember bool // a member cannot read references
 }
 
 func newPool(tb testing.TB) *pool {
@@ -59,6 +61,8 @@ func (m *member) Add(_ context.Context, g ident.GroupID, o storepack.Object) (ui
 	m.tellLocked([]BucketObject{m.all[o.Pack]}, nil)
 	return o.Pack, nil
 }
+
+func (m *member) AllowsReferences() bool { return !m.oldMember }
 
 func (m *member) Rank(ident.GroupID) int { return m.turn }
 

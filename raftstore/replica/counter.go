@@ -17,7 +17,7 @@ import (
 // other replicas count as well. The first call for a group after Open starts a count in the background, and ok is false until it
 // ends. StoredBytes never blocks.
 //
-// Only live blocks count, not those that wait for compaction. See index.Size for the accuracy.
+// Only live blocks count, not those that wait for compaction. A shared block counts for each of its addresses. See index.Size for the accuracy.
 func (s *Set) StoredBytes(id ident.GroupID) (bytes int64, ok bool) {
 	if h, ok := s.store.Index.Sizes.Of(id); ok {
 		return h.Bytes, true
@@ -108,6 +108,9 @@ func (c *counter) blockBytes() func(pack uint32) float64 {
 			if o, err := c.bucket.Find(pack); err == nil {
 				size = int64(o.Size)
 			}
+		}
+		if state, err := c.s.Index.Packs.State(pack); err == nil { // otherwise the estimate is too low
+			size += state.SavedBytes
 		}
 		each = leaf.BlockSize // used if the pack has been deleted
 		if size > 0 && total > 0 {

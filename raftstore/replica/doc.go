@@ -10,7 +10,7 @@
 //	group        tracks each group's queue, newest point, retention and pins, and schedules its work
 //	point        reads recovery points
 //	dedup        finds stored blocks that a gateway need not send
-//	gc           forgets expired points, and compacts and deletes store packs
+//	gc           forgets expired points, and compacts, deduplicates and deletes store packs
 //	cloud        uploads blocks and manifests to the bucket
 //	ingest       stores new points, from their wire packs or from another replica
 //	standby      updates the standby disks

@@ -244,7 +244,7 @@ func newNode(tb testing.TB, fs vfs.FS, src *source, change func(*Options)) *node
 		fs, dir = vfs.Default, filepath.Join(tb.TempDir(), "node")
 	}
 	n := &node{tb: tb, fs: fs, dir: dir}
-	n.opt = Options{Dir: fs.PathJoin(dir, "replica"), FS: fs, Workers: 2,
+	n.opt = Options{Dir: fs.PathJoin(dir, "replica"), FS: fs, Workers: 2, Domain: func(ident.GroupID) string { return "all" },
 		Fetch: func(_ context.Context, _ ident.GroupID, id pack.ID) ([]byte, error) {
 			if b := src.packs.get(id); b != nil {
 				return b, nil

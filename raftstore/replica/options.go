@@ -30,6 +30,10 @@ type Options struct {
 	HasQuota func(ident.GroupID) bool // nil if no group has a quota
 	Locked   func(ident.GroupID) bool // whether a group has, or may have, a retention lock; nil if none has
 
+	// Domain returns a name that is equal for groups that may share blocks, or "" if that is not known yet. If it is nil, nothing is
+	// deduplicated. With Keys, and in the bucket, a group shares only with itself.
+	Domain func(ident.GroupID) string
+
 	Bucket    Bucket        // receives the content of store packs; if nil, they stay in Dir
 	LiftAfter time.Duration // how long a partly filled store pack waits before its upload; default 1 min
 
@@ -46,10 +50,14 @@ type Options struct {
 	ReserveBytes       int64         // disk space that new points must leave free
 	CompactBytesPerSec int64         // rate limit of compaction; default 32 MiB/s
 	RepackAfter        time.Duration // idle time before lightly compressed data is recompressed to free space; default 30 s
+	ColdAfter          time.Duration // age at which a store pack is deduplicated and fully compressed; default DefaultColdAfter
 
 	shares
 	fastWireBytes int64 // for tests
 }
+
+// DefaultColdAfter is longer than the trial of an appliance's update, so that the previous release can still open the store after it.
+const DefaultColdAfter = 15 * time.Minute
 
 // cores is read before the daemon raises GOMAXPROCS, because the additional threads are meant for the frontends.
 var cores = runtime.GOMAXPROCS(0)
@@ -81,16 +89,18 @@ func (o *Options) fill() {
 	}
 	o.divide(o.MemoryBytes, o.Workers)
 	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
+	o.ColdAfter = cmp.Or(o.ColdAfter, DefaultColdAfter)
 }
 
 func (o *Options) forStore() store.Options {
 	return store.Options{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
-		Peer: o.Peer, Locked: o.Locked,
+		Peer: o.Peer, Locked: o.Locked, Domain: o.Domain,
 		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
 }
 
 func (o *Options) forGC() gc.Options {
-	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, LingerBytes: o.LingerBytes, HasQuota: o.HasQuota}
+	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, ColdAfter: o.ColdAfter,
+		LingerBytes: o.LingerBytes, HasQuota: o.HasQuota}
 }
 
 func (o *Options) forIngest(storingFast func()) ingest.Options {

@@ -126,6 +126,8 @@ func (s *Set) start() {
 	if s.bucket != nil {
 		s.wg.Go(cloud.NewIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
 		s.wg.Go(cloud.NewUploader(s.bucket, s.groups, s.deleter).Run)
+	} else {
+		s.wg.Go(s.compactor.RunCold)
 	}
 }
 
@@ -205,7 +207,7 @@ func (s *Set) Retry(id ident.GroupID) {
 type Usage struct {
 	Packs       int   // number of store packs
 	PackBytes   int64 // their total size
-	BlocksLive  int64 // 4 KiB blocks that a retained point refers to
+	BlocksLive  int64 // 4 KiB blocks that a retained point refers to, before deduplication
 	BlocksTotal int64 // live and dead blocks in all store packs
 
 	// The bytes written since Open for new points and by compaction. Their sum divided by WrittenBytes is the write

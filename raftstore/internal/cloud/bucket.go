@@ -416,6 +416,11 @@ func (p *Bucket) Rank(g ident.GroupID) int {
 	return slices.Index(names, p.raft.Name())
 }
 
+// AllowsReferences implements replica.Bucket.
+func (p *Bucket) AllowsReferences() bool {
+	return consensus.View(p.raft, (*meta.State).Level) >= meta.LevelReferences
+}
+
 // Advice returns the remedy for an error that keeps a node from using the bucket.
 func Advice(err error) string {
 	const meanwhile = "; the node retries automatically, and the data waits on the nodes"

@@ -67,6 +67,30 @@ func (l Scope) Check() error {
 	return nil
 }
 
+// StoreDomain returns replica.Options.Domain for the scope.
+func (l Scope) StoreDomain(raft *consensus.Server) func(ident.GroupID) string {
+	switch l {
+	case ScopeOff:
+		return nil
+	case ScopeGateway:
+		return func(id ident.GroupID) string {
+			return consensus.View(raft, func(st *meta.State) string { return gatewayDomain(st, id) })
+		}
+	}
+	return func(ident.GroupID) string { return string(ScopeCluster) }
+}
+
+func gatewayDomain(st *meta.State, id ident.GroupID) string {
+	g, err := st.Group(id)
+	switch {
+	case err != nil && !st.Deleted(id): // the node may still be replaying the Raft log
+		return ""
+	case err != nil || g.GatewayName == "":
+		return "group/" + id.String()
+	}
+	return "gateway/" + g.GatewayName
+}
+
 // lenders holds one index for each deduplication domain.
 type lenders struct {
 	secret [32]byte // keys the challenges; new in each run of the node

@@ -45,7 +45,7 @@ func (s *Store) OpenCopies(ctx context.Context, hooks RebuildHooks) (Copies, err
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.Packs, Keys: s.Keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.FetchPack, Peer: s.remote,
 		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: workerNice, OpenBacking: s.openDisk,
-		HasQuota: s.hasQuota, Locked: s.mayBeLocked, FS: s.opt.Writeback.FS(),
+		HasQuota: s.hasQuota, Locked: s.mayBeLocked, FS: s.opt.Writeback.FS(), Domain: s.opt.Domain, ColdAfter: s.opt.ColdAfter,
 	}
 	if s.bucket != nil {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.bucket.Config().LiftAfter, s.bucket.Config().LocalMax/lingerDivisor

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -21,6 +22,10 @@ import (
 type Options struct {
 	// RebuildIndex rebuilds a damaged index from the store packs and the bucket. It reports the bytes of packs that it has read.
 	RebuildIndex func(ctx context.Context, opt replica.Options, report func(done, of int64)) (index.Rebuilt, error)
+
+	// Domain and ColdAfter are those of replica.Options.
+	Domain    func(ident.GroupID) string
+	ColdAfter time.Duration
 
 	PackBytesMax int64
 	ReserveBytes int64

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
@@ -131,7 +132,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err := s.room(int64(len(b.out)), b.Frees); err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	a, at, err := s.reserve(len(b.out))
+	a, at, err := s.reserve(temperatureOf(b.Cold), len(b.out))
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
@@ -179,31 +180,31 @@ func (s *Store) room(n int64, frees bool) error {
 }
 
 // reserve allocates n bytes in the active pack, and prevents the pack from being closed or deleted.
-func (s *Store) reserve(n int) (*active, int64, error) {
+func (s *Store) reserve(t temperature, n int) (*active, int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, 0, ErrClosed
 	}
-	if s.active != nil && s.packs[s.active.no].bytes+int64(n) > int64(s.opt.BytesMax) {
-		if err := s.finishLocked(); err != nil {
+	if s.active[t] != nil && s.packs[s.active[t].no].bytes+int64(n) > int64(s.opt.BytesMax) {
+		if err := s.finishLocked(t); err != nil {
 			return nil, 0, err
 		}
 	}
-	if s.active == nil {
-		if err := s.beginLocked(); err != nil {
+	if s.active[t] == nil {
+		if err := s.beginLocked(t); err != nil {
 			return nil, 0, full(err)
 		}
 	}
-	i := s.packs[s.active.no]
+	i := s.packs[s.active[t].no]
 	at := i.bytes
 	i.bytes += int64(n)
 	i.pending++
-	s.active.use()
-	return s.active, at, nil
+	s.active[t].use()
+	return s.active[t], at, nil
 }
 
-func (s *Store) beginLocked() error {
+func (s *Store) beginLocked(t temperature) error {
 	no := s.next
 	s.next++
 	path := s.pathOf(no, Owner{})
@@ -211,23 +212,18 @@ func (s *Store) beginLocked() error {
 	if err != nil {
 		return fmt.Errorf("create store pack %d: %w", no, err)
 	}
-	s.packs[no] = &info{bytes: pack.HeaderBytes}
+	s.packs[no] = &info{bytes: pack.HeaderBytes, created: time.Since(s.opened)}
 	if _, err := f.WriteAt(pack.AppendHeader(nil, pack.Store), 0); err != nil {
 		delete(s.packs, no)
 		return errors.Join(fmt.Errorf("begin store pack %d: %w", no, err), f.Close(), durable.Remove(s.opt.FS, path))
 	}
-	s.active = newActive(no, f, func() error { return durable.SyncDir(s.opt.FS, s.dir) })
+	s.active[t] = newActive(no, f, func() error { return durable.SyncDir(s.opt.FS, s.dir) })
 	return nil
 }
 
 // abandon finishes a pack after a failed write or sync. Data that was already durable stays readable.
 func (s *Store) abandon(a *active) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.active != a {
-		return
-	}
-	if err := s.finishLocked(); err != nil {
+	if err := s.Finish(a.no); err != nil {
 		s.opt.Logger.Error("store packs: cannot close a pack", "pack", a.no, "err", err)
 	}
 }

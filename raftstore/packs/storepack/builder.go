@@ -44,6 +44,8 @@ type Builder struct {
 	Bulk bool
 	// Hurry selects fast, weaker compression (TypeLoose).
 	Hurry bool
+	// Cold selects slow, stronger compression, and a pack that has only such frames.
+	Cold bool
 
 	head      Head
 	data      []byte   // content of the frame being filled
@@ -114,6 +116,8 @@ func (b *Builder) cut() {
 	typ, packed := uint8(TypeZstd), false
 	switch {
 	case len(b.data) == 0:
+	case b.Cold:
+		b.buf, packed = compressCold(b.buf, b.data)
 	case b.Hurry:
 		typ = TypeLoose
 		b.buf, packed = compressLoosely(b.buf, b.data)

@@ -1,6 +1,7 @@
 package storepack
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -14,8 +15,9 @@ import (
 const TypeCatalogue = 5
 
 const (
-	catalogueVersion = 1
-	catalogueFixed   = 33 // version, group, nonce
+	catalogueVersion           = 1
+	catalogueVersionReferences = 2  // written only if there are references
+	catalogueFixed             = 33 // version, group, nonce
 )
 
 // Limits on one object, which bound the memory needed to build it.
@@ -46,6 +48,26 @@ type Catalogue struct {
 	Nonce   Nonce // random, so that objects with the same content have different IDs
 	Volumes []ident.VolumeID
 	Frames  []FrameAt // in order of At
+
+	// References point to frames of older objects of the group, or with the pack number 0 to Frames.
+	References References
+}
+
+// Contents returns the frames and the references of the object no, all in the form of references.
+func (c *Catalogue) Contents(no uint32) References {
+	inOrder := make([]uint8, FrameBlocksMax)
+	for i := range inOrder {
+		inOrder[i] = uint8(i)
+	}
+	var all References
+	for _, f := range c.Frames {
+		all = append(all, Reference{Ref: Ref{Pack: no, At: f.At, Len: f.Len}, Head: f.Head, Positions: inOrder[:len(f.Blocks)], Bytes: f.Len})
+	}
+	for _, r := range c.References {
+		r.Ref.Pack = cmp.Or(r.Ref.Pack, no)
+		all = append(all, r)
+	}
+	return all
 }
 
 // FrameAt is one frame of an object: its head, and where it is.
@@ -59,6 +81,16 @@ func (b *Builder) Full() bool {
 	return len(b.out) >= objectFramesFull || len(b.refs) >= ObjectFramesMax-1
 }
 
+// ObjectFrames returns the locations that the added frames get in an object. Their pack number is 0.
+func (b *Builder) ObjectFrames() []Ref {
+	b.cut()
+	refs := make([]Ref, len(b.refs))
+	for i, r := range b.refs {
+		refs[i] = Ref{At: pack.HeaderBytes + r.At, Len: r.Len}
+	}
+	return refs
+}
+
 // Object returns the added frames as an object, with the offset of its catalogue, and resets b. The volumes passed to
 // Start must be positions in c.Volumes. Object fills in c.Frames. If Encrypter is set, the catalogue is encrypted too,
 // and Bound must have been c.Nonce since the first frame.
@@ -66,8 +98,8 @@ func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err er
 	b.cut()
 	content = append(pack.AppendHeader(nil, pack.Store), b.out...)
 	c.Frames = make([]FrameAt, len(b.refs))
-	for i, r := range b.refs {
-		c.Frames[i] = FrameAt{At: pack.HeaderBytes + r.At, Len: r.Len, Head: b.frames[i].Head}
+	for i, r := range b.ObjectFrames() {
+		c.Frames[i] = FrameAt{At: r.At, Len: r.Len, Head: b.frames[i].Head}
 	}
 	b.Reset()
 	catalogue = uint32(len(content))
@@ -82,7 +114,11 @@ func (b *Builder) Object(c *Catalogue) (content []byte, catalogue uint32, err er
 }
 
 func (c *Catalogue) append(b []byte) []byte {
-	b = append(b, catalogueVersion)
+	version := byte(catalogueVersion)
+	if len(c.References) > 0 {
+		version = catalogueVersionReferences
+	}
+	b = append(b, version)
 	b = append(b, c.Group.UUID[:]...)
 	b = append(b, c.Nonce[:]...)
 	b = binary.AppendUvarint(b, uint64(len(c.Volumes)))
@@ -97,6 +133,9 @@ func (c *Catalogue) append(b []byte) []byte {
 		b = binary.AppendUvarint(b, uint64(f.Len))
 		b = f.Head.append(b)
 		at = f.At + f.Len
+	}
+	for i := range c.References {
+		b = c.References[i].append(b)
 	}
 	return b
 }
@@ -124,8 +163,9 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 	if len(b) < catalogueFixed {
 		return nil, fmt.Errorf("%w: catalogue of %d bytes", ErrFrame, len(b))
 	}
-	if b[0] != catalogueVersion {
-		return nil, unsupported("catalogue %d, this build reads %d", b[0], catalogueVersion)
+	version := b[0]
+	if version != catalogueVersion && version != catalogueVersionReferences {
+		return nil, unsupported("catalogue %d, this build reads up to %d", version, catalogueVersionReferences)
 	}
 	c := &Catalogue{}
 	copy(c.Group.UUID[:], b[1:])
@@ -158,10 +198,27 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 		at = f.At + f.Len
 		c.Frames = append(c.Frames, f)
 	}
-	if len(b) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes after a catalogue", ErrFrame, len(b))
+	if (len(b) > 0) != (version == catalogueVersionReferences) {
+		return nil, fmt.Errorf("%w: %d bytes after the frames of a catalogue of version %d", ErrFrame, len(b), version)
+	}
+	if err := c.parseReferences(b); err != nil {
+		return nil, fmt.Errorf("reference %d of a catalogue: %w", len(c.References), err)
 	}
 	return c, nil
+}
+
+func (c *Catalogue) parseReferences(b []byte) (err error) {
+	for len(b) > 0 {
+		var r Reference
+		if b, err = r.parse(b); err != nil {
+			return err
+		}
+		if int(r.Head.Volume) >= len(c.Volumes) || r.Ref.Pack != 0 && !IsShared(r.Ref.Pack) {
+			return fmt.Errorf("%w: volume %d of %d, pack %d", ErrFrame, r.Head.Volume, len(c.Volumes), r.Ref.Pack)
+		}
+		c.References = append(c.References, r)
+	}
+	return nil
 }
 
 // parse decodes one frame's location and head from b and returns the rest. The frame must lie between at and end.

@@ -136,6 +136,7 @@ func FuzzCatalogue(f *testing.F) {
 	f.Add(content[at+pack.FrameHeadBytes:], at)
 	f.Add(c.append(nil), uint32(1<<20))
 	f.Add((&Catalogue{}).append(nil), uint32(pack.HeaderBytes))
+	f.Add(unhex(f, catalogueFixture), uint32(pack.HeaderBytes))
 	f.Fuzz(func(t *testing.T, b []byte, end uint32) {
 		if end < pack.HeaderBytes || end > pack.MaxBytes {
 			return

@@ -1,6 +1,7 @@
 package storepack
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"sync"
@@ -36,6 +37,43 @@ func compress(b, data []byte) ([]byte, bool) {
 	at := len(b)
 	b = coders().enc.EncodeAll(data, b)
 	return b, len(b)-at <= len(data)-len(data)/8
+}
+
+// coldEncoder returns the encoder for cold frames. It compresses one frame at a time, because its tables take 4 MiB.
+var coldEncoder = sync.OnceValue(func() *zstd.Encoder {
+	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithEncoderCRC(false),
+		zstd.WithWindowSize(SlotBytes), zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		panic(fmt.Sprintf("storepack: the options of the compressor are not valid: %v", err)) // the options are constant
+	}
+	return enc
+})
+
+// compressCold is like compress, but takes three times the CPU time for a smaller result. It decodes the result again, because
+// that will replace the only copy.
+func compressCold(b, data []byte) ([]byte, bool) {
+	at := len(b)
+	b = coldEncoder().EncodeAll(data, b)
+	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
+	defer frameBuffers.Put(buf)
+	decoded := buf[:len(data)]
+	return b, len(b)-at <= len(data)-len(data)/8 && expand(decoded, TypeZstd, b[at:]) == nil && bytes.Equal(decoded, data)
+}
+
+// ColdGain returns the bytes that Builder.Cold would save for a local frame, or 0 if the frame cannot be read.
+func (s *Store) ColdGain(ref Ref) int {
+	typ, payload, err := s.ReadRaw(ref)
+	if err != nil {
+		return 0
+	}
+	f, err := DecodeFrame(typ, payload)
+	if err != nil {
+		return 0
+	}
+	if b, packed := compressCold(f.append(nil), f.Data); packed {
+		return len(payload) - len(b)
+	}
+	return 0
 }
 
 // compressLoosely is like compress, but takes a third of the CPU time and produces a quarter more bytes.

@@ -11,4 +11,7 @@
 //
 // A linked pack is a bulk pack that a gateway has built, added with a hard link. It is never written. The name of its file gives the
 // volume and the point of its frames.
+//
+// A Reference gives blocks of a frame a further address, so that identical content is stored once. The references to a local pack
+// are in a file beside it, and those to objects are in catalogues.
 package storepack

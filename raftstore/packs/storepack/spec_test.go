@@ -41,6 +41,10 @@ func TestSpecification(t *testing.T) {
 		"catalogueFixed":   catalogueFixed,
 		"ObjectFramesMax":  ObjectFramesMax,
 		"Shared":           Shared,
+
+		"TypeReference":              TypeReference,
+		"guardVersion":               guardVersion,
+		"catalogueVersionReferences": catalogueVersionReferences,
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the specification says %v, the code %v", got, want)

@@ -6,8 +6,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -70,27 +72,49 @@ type Store struct {
 	ahead *ahead // nil if there is no bucket
 	files *files
 
+	opened  time.Time
 	passing passing
 
-	mu     sync.Mutex
-	packs  map[uint32]*info
-	active *active // if nil, the next Append starts a new pack
-	next   uint32
-	closed bool
+	mu         sync.Mutex
+	packs      map[uint32]*info
+	references map[uint32]int64      // sizes of the reference files
+	active     [temperatures]*active // if nil, the next Append starts a new pack
+	next       uint32
+	closed     bool
+}
+
+// temperature selects one of the two packs that are appended to. Cold frames have their own, so that they are not rewritten
+// whenever short-lived frames die.
+type temperature int
+
+const (
+	hot temperature = iota
+	cold
+	temperatures
+)
+
+func temperatureOf(isCold bool) temperature {
+	if isCold {
+		return cold
+	}
+	return hot
 }
 
 // info is the in-memory state of one pack.
 type info struct {
 	bytes    int64 // size so far
 	pending  int   // appends whose index entries are not written yet
+	pins     int32 // see Pin
+	retired  bool  // see Retire
 	finished bool
+	created  time.Duration // since Store.opened
 	owner    Owner
 }
 
 // Open opens the store in dir, which it creates durably if absent. Packs of earlier runs are never appended to.
 func Open(dir string, opt Options) (*Store, error) {
 	opt.fill()
-	s := &Store{dir: dir, opt: opt, packs: map[uint32]*info{}, next: 1, cache: newCache(opt.CacheBytes)}
+	s := &Store{dir: dir, opt: opt, packs: map[uint32]*info{}, references: map[uint32]int64{}, next: 1, opened: time.Now(), cache: newCache(opt.CacheBytes)}
 	s.files = newFiles(opt.FilesMax, s.open)
 	s.passing.drop, s.passing.dropped = s.uncache, map[uint32]bool{}
 	if opt.Remote != nil {
@@ -104,30 +128,53 @@ func Open(dir string, opt Options) (*Store, error) {
 		return nil, fmt.Errorf("store packs: %w", err)
 	}
 	for _, name := range names {
-		no, owner, err := parseName(name)
-		if err != nil {
-			opt.Logger.Warn("store packs: ignoring a file that is not a pack", "file", opt.FS.PathJoin(dir, name))
-			continue
-		}
-		stat, err := opt.FS.Stat(opt.FS.PathJoin(dir, name))
-		if err != nil {
+		if err := s.load(name); err != nil {
 			return nil, fmt.Errorf("store packs: %w", err)
 		}
-		s.packs[no] = &info{bytes: stat.Size(), finished: true, owner: owner}
-		s.next = max(s.next, no+1)
 	}
 	return s, nil
 }
 
-// SyncFound syncs all existing packs, because a killed process may have left some that are not durable.
+// load records a file that Open has found.
+func (s *Store) load(name string) error {
+	if name == guardName || name == tempName {
+		return nil
+	}
+	path := s.opt.FS.PathJoin(s.dir, name)
+	no, owner, err := parseName(name)
+	if err != nil {
+		s.opt.Logger.Warn("store packs: ignoring a file that is not a pack", "file", path)
+		return nil
+	}
+	stat, err := s.opt.FS.Stat(path)
+	if err != nil {
+		return err
+	}
+	if strings.HasSuffix(name, suffix) {
+		s.packs[no] = &info{bytes: stat.Size(), finished: true, owner: owner}
+	} else {
+		s.references[no] = stat.Size()
+	}
+	s.next = max(s.next, no+1)
+	return nil
+}
+
+// SyncFound syncs all existing packs and reference files, because a killed process may have left some that are not durable.
 func (s *Store) SyncFound() error {
+	var paths []string
 	for no := range s.Packs() {
-		f, err := s.opt.FS.Open(s.path(no))
+		paths = append(paths, s.path(no))
+	}
+	for no := range s.ReferenceFiles() {
+		paths = append(paths, s.referencePath(no))
+	}
+	for _, path := range paths {
+		f, err := s.opt.FS.Open(path)
 		if err == nil {
 			err = errors.Join(f.SyncData(), f.Close())
 		}
 		if err != nil {
-			return fmt.Errorf("sync store pack %d: %w", no, err)
+			return fmt.Errorf("sync %s: %w", path, err)
 		}
 	}
 	return durable.SyncDir(s.opt.FS, s.dir)
@@ -145,7 +192,7 @@ func fileName(no uint32, o Owner) string {
 
 func parseName(name string) (no uint32, o Owner, err error) {
 	_, _ = fmt.Sscanf(name, "%x-%x-%x", &no, &o.Volume, &o.Point) // the comparison detects all errors
-	if no == 0 || fileName(no, o) != name {
+	if no == 0 || fileName(no, o) != name && referenceFileName(no) != name {
 		return 0, Owner{}, fmt.Errorf("%q is not the name of a store pack", name)
 	}
 	return no, o, nil
@@ -174,6 +221,18 @@ func (s *Store) Packs() map[uint32]int64 {
 	return m
 }
 
+// After returns the lowest number of a pack above no, or 0, and the time when that pack was created or found by Open.
+func (s *Store) After(no uint32) (uint32, time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for no++; no < s.next; no++ {
+		if i := s.packs[no]; i != nil {
+			return no, s.opened.Add(i.created)
+		}
+	}
+	return 0, time.Time{}
+}
+
 // Size returns the current size of a pack in bytes, or 0 if it does not exist.
 func (s *Store) Size(no uint32) int64 {
 	s.mu.Lock()
@@ -184,12 +243,15 @@ func (s *Store) Size(no uint32) int64 {
 	return 0
 }
 
-// Usage returns the number of packs and their total size in bytes.
+// Usage returns the number of packs and their total size in bytes, including the reference files.
 func (s *Store) Usage() (count int, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range maps.Values(s.packs) {
 		bytes += i.bytes
+	}
+	for _, n := range s.references {
+		bytes += n
 	}
 	return len(s.packs), bytes
 }
@@ -207,19 +269,22 @@ func (s *Store) Closed(no uint32) bool {
 func (s *Store) Delete(no uint32) (bool, error) {
 	s.mu.Lock()
 	i := s.packs[no]
-	if i != nil && (!i.finished || i.pending > 0) {
+	if i != nil && (!i.finished || i.pending > 0 || i.pins > 0) {
 		s.mu.Unlock()
 		return false, nil
 	}
 	delete(s.packs, no)
 	s.mu.Unlock()
+	err := s.deleteReferences(no)
 	if i == nil {
-		return true, nil
+		return err == nil, err
 	}
 	s.files.drop(no)
 	s.cache.drop(no)
 	s.passing.forget(no)
-	err := s.opt.FS.Remove(s.pathOf(no, i.owner))
+	if err == nil {
+		err = s.opt.FS.Remove(s.pathOf(no, i.owner))
+	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // an earlier attempt may not have been durable
 		err = durable.SyncDir(s.opt.FS, s.dir)
 	}
@@ -232,29 +297,42 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	return true, nil
 }
 
-// FinishPack closes the active pack, so that it can be deleted. The next Append begins another.
+// FinishPack closes the pack that receives new points, so that it can be deleted. The next Append begins another.
 func (s *Store) FinishPack() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.finishLocked()
+	return s.finishLocked(hot)
 }
 
-// Finish is FinishPack if no is the active pack.
+// Finish closes the pack no if it is still being appended to.
 func (s *Store) Finish(no uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.active == nil || s.active.no != no {
-		return nil
+	for t := range temperatures {
+		if a := s.active[t]; a != nil && a.no == no {
+			return s.finishLocked(t)
+		}
 	}
-	return s.finishLocked()
+	return nil
 }
 
-func (s *Store) finishLocked() error {
-	a := s.active
+// FinishOlder ensures that frames with the given value of Builder.Cold are not appended to a pack below no.
+func (s *Store) FinishOlder(no uint32, isCold bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := temperatureOf(isCold)
+	if a := s.active[t]; a != nil && a.no < no {
+		return s.finishLocked(t)
+	}
+	return nil
+}
+
+func (s *Store) finishLocked(t temperature) error {
+	a := s.active[t]
 	if a == nil {
 		return nil
 	}
-	s.active = nil
+	s.active[t] = nil
 	s.packs[a.no].finished = true
 	return a.release()
 }
@@ -263,7 +341,7 @@ func (s *Store) finishLocked() error {
 func (s *Store) Close() error {
 	s.mu.Lock()
 	s.closed = true
-	err := s.finishLocked()
+	err := errors.Join(s.finishLocked(hot), s.finishLocked(cold))
 	s.mu.Unlock()
 	if s.ahead != nil {
 		s.ahead.close()

@@ -1,6 +1,7 @@
 package cloud
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
@@ -89,9 +91,10 @@ func (x *Indexer) round(ctx context.Context) error {
 
 // candidate is a block in an object that an index entry could refer to.
 type candidate struct {
-	point uint64
-	block storepack.BlockHead
-	loc   index.Loc
+	object uint32 // the object that lists the block; with a reference, loc may be in an older one
+	point  uint64
+	block  storepack.BlockHead
+	loc    index.Loc
 }
 
 // candidates are an object's blocks for one slot, by position in the slot and then newest first.
@@ -102,12 +105,14 @@ type slotOf struct {
 	slot   uint64
 }
 
-func candidatesOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*candidates {
+// candidatesOf returns the blocks that an object lists, as far as their content is in pinned objects.
+func candidatesOf(o BucketObject, c *storepack.Catalogue, pinned map[uint32]bool) map[slotOf]*candidates {
 	out := map[slotOf]*candidates{}
-	for i := range c.Frames {
-		f := &c.Frames[i]
-		ref := storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}
-		next := uint8(0)
+	for _, r := range c.Contents(o.Pack) {
+		if !pinned[r.Ref.Pack] {
+			continue
+		}
+		f, next := &r.Head, 0
 		for _, change := range f.Slots {
 			at := slotOf{c.Volumes[f.Volume], change.Slot}
 			if change.Data != 0 && out[at] == nil {
@@ -115,7 +120,7 @@ func candidatesOf(o BucketObject, c *storepack.Catalogue) map[slotOf]*candidates
 			}
 			for m := change.Data; m != 0; m &= m - 1 {
 				i := bits.TrailingZeros16(m)
-				out[at][i] = append(out[at][i], candidate{point: f.Point, block: f.Blocks[next], loc: index.Loc{Ref: ref, Block: next}})
+				out[at][i] = append(out[at][i], candidate{object: o.Pack, point: f.Point, block: f.Blocks[next], loc: index.Loc{Ref: r.Ref, Block: r.Positions[next]}})
 				next++
 			}
 		}
@@ -138,14 +143,53 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 		return nil // condemned meanwhile
 	}
 	defer x.objects.unpin(o.Pack)
-	if err := x.move(ctx, g, candidatesOf(o, c)); err != nil {
+	// A block whose reference cannot be followed stays in its local pack, and this node uploads it.
+	pinned := map[uint32]bool{o.Pack: true}
+	for _, r := range c.References {
+		if no := r.Ref.Pack; no != 0 && !pinned[no] {
+			if _, ok := x.objects.pinLive(o.Group, no); ok {
+				pinned[no] = true
+				defer x.objects.unpin(no)
+			}
+		}
+	}
+	if len(c.References) > 0 {
+		if err := x.s.Index.AllowReferences(); err != nil {
+			return err
+		}
+	}
+	if err := x.move(ctx, g, candidatesOf(o, c, pinned)); err != nil {
 		return fmt.Errorf("object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
+	}
+	if err := x.account(o, c, pinned); err != nil {
+		return err
 	}
 	if err := x.s.Index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
 		return err
 	}
 	x.objects.noteIndexed(o, c.Nonce)
 	return nil
+}
+
+// account records the hints to an object, and the space that its references to the pinned objects have saved.
+func (x *Indexer) account(o BucketObject, c *storepack.Catalogue, pinned map[uint32]bool) error {
+	var leaves []leaf.Leaf
+	for _, f := range c.Frames {
+		for _, k := range f.Blocks {
+			leaves = append(leaves, k.Leaf)
+		}
+	}
+	err := x.objects.hints(o.Group).Add(o.Pack, leaves)
+	saved := map[uint32]int64{}
+	for _, r := range c.References {
+		saved[cmp.Or(r.Ref.Pack, o.Pack)] += int64(r.Bytes)
+	}
+	for no, bytes := range saved {
+		if pinned[no] && err == nil {
+			err = x.s.Index.Packs.UpdateState(no, func(s *index.PackState) { s.SavedBytes += bytes })
+		}
+	}
+	return err
 }
 
 // move updates the entries in batches, holding the group's work lock for each batch.
@@ -191,14 +235,18 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) erro
 		return err
 	}
 	to := map[index.Loc]index.Loc{}
-	for k := range entries {
+	// All entries with one location move together, so the oldest one decides. A later block with a forged leaf then cannot take
+	// the place of a block that an earlier point has in the bucket.
+	oldest := map[index.Loc]uint64{}
+	for k := len(entries) - 1; k >= 0; k-- {
 		e := &entries[k]
 		for i := range e.Slot {
 			b := &e.Slot[i]
 			if b.IsZero() || to[b.Loc] != (index.Loc{}) {
 				continue
 			}
-			if next, ok := betterLocation(b, e.Number, have[i]); ok {
+			oldest[b.Loc] = cmp.Or(oldest[b.Loc], e.Number)
+			if next, ok := betterLocation(b, oldest[b.Loc], have[i]); ok {
 				to[b.Loc] = next
 			}
 		}
@@ -215,7 +263,7 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) erro
 func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc, bool) {
 	var fallback index.Loc
 	for _, o := range have {
-		if o.block.Leaf != b.Leaf || storepack.IsShared(b.Loc.Pack) && b.Loc.Pack >= o.loc.Pack {
+		if o.block.Leaf != b.Leaf || storepack.IsShared(b.Loc.Pack) && b.Loc.Pack >= o.object {
 			continue
 		}
 		if o.point <= number {

@@ -19,6 +19,7 @@ type Locator struct {
 	objects *Objects
 	group   ident.GroupID
 	book    *index.CatalogueIndex
+	read    map[uint32]bool // the objects whose catalogues were read; references to others are ignored
 	pinned  map[uint32]bool // whether Pin succeeded, by object; each object is tried once for each point
 }
 
@@ -32,13 +33,18 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 	if err != nil {
 		return nil, err
 	}
+	read := map[uint32]bool{}
 	for _, o := range objects {
 		c, err := h.catalogue(ctx, o)
 		if store.IsDamage(err) {
 			h.s.Opt.Logger.Warn("replica: skipping a damaged object in the bucket", "object", o.ID, "err", err)
 			continue
 		}
+		if err == nil && len(c.References) > 0 {
+			err = h.s.Index.AllowReferences()
+		}
 		if err == nil {
+			read[o.Pack] = true
 			h.noteNonce(o.Pack, c.Nonce)
 			err = book.Add(o.Pack, c)
 		}
@@ -47,7 +53,7 @@ func (h *Objects) OpenLocator(ctx context.Context, id ident.GroupID) (*Locator, 
 		}
 	}
 	h.s.Opt.Logger.Info("replica: a group is ingested from the bucket's catalogues", "group", id, "objects", len(objects))
-	return &Locator{objects: h, group: id, book: book, pinned: map[uint32]bool{}}, nil
+	return &Locator{objects: h, group: id, book: book, read: read, pinned: map[uint32]bool{}}, nil
 }
 
 // objectsOf lists the group's objects that are not condemned.
@@ -77,7 +83,7 @@ func (b *Locator) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]le
 	return b.book.Find(v, slot, want, func(no uint32) bool {
 		may, asked := b.pinned[no]
 		if !asked {
-			may = b.objects.Pin(no)
+			may = b.read[no] && b.objects.Pin(no)
 			b.pinned[no] = may
 		}
 		return may

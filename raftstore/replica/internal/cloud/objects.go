@@ -48,6 +48,8 @@ type Bucket interface {
 	// Rank returns how many other replicas come before this node for uploading the group's blocks. It is negative if this node
 	// should not upload them.
 	Rank(g ident.GroupID) int
+	// AllowsReferences reports whether all members can read catalogues with references.
+	AllowsReferences() bool
 }
 
 // BucketObject is an object that the cluster has agreed on.
@@ -231,6 +233,13 @@ func (h *Objects) Pin(no uint32) bool {
 	o.synced = false
 	o.touched++
 	return true
+}
+
+// pinLive is like Pin, but also requires that the object belongs to the group and has live blocks. The node then cannot have
+// confirmed the object's deletion, even if it is replaying the Raft log and does not know yet that the object is condemned.
+func (h *Objects) pinLive(g ident.GroupID, no uint32) (BucketObject, bool) {
+	o, err := h.Find(no)
+	return o, err == nil && o.Group == g && h.s.Index.Packs.Usage(no).Live > 0 && h.Pin(no)
 }
 
 func (h *Objects) unpin(no uint32) {

@@ -3,7 +3,6 @@ package cloud
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,8 +10,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
-	"github.com/weirstor/weir/raftstore/index"
-	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
@@ -36,11 +33,14 @@ type Uploader struct {
 	seen     map[uint32]time.Time              // when each pack was first seen
 	groupsIn map[uint32]map[ident.GroupID]bool // the groups that have blocks in each closed pack
 	tried    map[uint32]int64                  // live block counts of objects that a rewrite could not empty
+
+	referenced map[ident.GroupID]map[uint32]bool // rewritten objects to which references of other objects may point
+	nextSearch time.Time                         // see rewriteReferenced
 }
 
 // NewUploader returns an Uploader for the groups in the table.
 func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
-	return &Uploader{objects: h, groups: groups, deleter: deleter,
+	return &Uploader{objects: h, groups: groups, deleter: deleter, referenced: map[ident.GroupID]map[uint32]bool{},
 		seen: map[uint32]time.Time{}, groupsIn: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
 }
 
@@ -160,194 +160,20 @@ func (u *Uploader) uploadFrames(ctx context.Context, id ident.GroupID, frames []
 		}
 		return 0
 	})
-	g, err := u.groups.Get(id)
-	if err != nil {
-		return err
-	}
 	var bad error
 	for len(frames) > 0 {
-		built, n, err := u.gather(g, frames, &bad)
+		b := u.objects.newBuilder(id)
+		built, n, err := b.build(ctx, frames)
+		if err == nil && built != nil {
+			err = u.upload(ctx, id, built)
+		}
+		b.close()
 		if err != nil {
 			return err
 		}
-		frames = frames[n:]
-		if built == nil {
-			continue
-		}
-		if err := u.upload(ctx, id, built); err != nil {
-			return err
-		}
+		frames, bad = frames[n:], cmp.Or(bad, b.w.Damage)
 	}
 	return bad
-}
-
-// newObject is an object that has been built but not uploaded.
-type newObject struct {
-	storepack.Object
-	content   []byte
-	catalogue *storepack.Catalogue
-	key       keys.ID // valid if encrypted is set
-	encrypted bool
-}
-
-// gather builds an object from the live blocks of as many frames as fit, and returns the number of frames consumed. The object is
-// nil if none of their blocks is live. The first damaged frame is reported in bad.
-func (u *Uploader) gather(g *group.Group, frames []store.Frame, bad *error) (o *newObject, n int, err error) {
-	if storepack.IsShared(frames[0].Ref.Pack) {
-		// Only this goroutine moves blocks out of objects, and reading from the bucket must not delay new points.
-		return u.build(g, frames, bad)
-	}
-	g.Exclusive(func() { o, n, err = u.build(g, frames, bad) })
-	return o, n, err
-}
-
-// build implements gather, which does the locking.
-func (u *Uploader) build(g *group.Group, frames []store.Frame, bad *error) (*newObject, int, error) {
-	volumes, numbers, err := u.objects.s.VolumesOf(g.ID())
-	if err != nil {
-		return nil, 0, err
-	}
-	encrypter, err := u.objects.s.Opt.Keys.Encrypter(u.objects.s.Ctx, g.ID())
-	if err != nil {
-		return nil, 0, err
-	}
-	m, err := u.objects.s.Index.NewMover()
-	if err != nil {
-		return nil, 0, err
-	}
-	b := objectBuilder{bad: bad, s: u.objects.s, m: m, numbers: map[uint32][]uint32{}, volumes: volumes, positions: map[ident.VolumeID]uint32{}}
-	for n, id := range volumes {
-		b.numbers[n] = numbers[id]
-	}
-	b.catalogue.Group = g.ID()
-	if _, err := rand.Read(b.catalogue.Nonce[:]); err != nil {
-		return nil, 0, errors.Join(err, m.Close())
-	}
-	b.builder.Encrypter, b.builder.Bound = encrypter, &b.catalogue.Nonce
-	n := 0
-	for n < len(frames) && !b.builder.Full() && err == nil {
-		err = b.frame(&frames[n])
-		n++
-	}
-	if err = errors.Join(err, m.Close()); err != nil || b.builder.Empty() {
-		return nil, n, err
-	}
-	out := &newObject{catalogue: &b.catalogue}
-	if encrypter != nil {
-		out.key, out.encrypted = encrypter.Key(), true
-	}
-	if out.content, out.Catalogue, err = b.builder.Object(&b.catalogue); err != nil {
-		return nil, 0, err
-	}
-	out.Size, out.Newest = uint32(len(out.content)), b.newest
-	return out, n, out.check(u.objects.s.Opt.Keys)
-}
-
-// objectBuilder collects the blocks of one object.
-type objectBuilder struct {
-	s       *store.Store
-	m       *index.Mover
-	numbers map[uint32][]uint32 // all numbers of a volume, by each of them
-	builder storepack.Builder
-
-	// The volume, point and last slot of the frame that is being built.
-	volume uint32
-	point  uint64
-	slot   uint64
-
-	volumes   map[uint32]ident.VolumeID
-	positions map[ident.VolumeID]uint32
-	catalogue storepack.Catalogue
-	newest    uint64
-	began     bool
-	bad       *error // receives the error of the first damaged frame
-}
-
-// frame adds the live blocks of a frame.
-func (b *objectBuilder) frame(f *store.Frame) error {
-	if _, known := b.volumes[f.Head.Volume]; !known {
-		return nil
-	}
-	need := make([]store.Live, len(f.Head.Slots))
-	var all store.Live
-	first := uint8(0)
-	for i, c := range f.Head.Slots {
-		var err error
-		if need[i], err = store.LiveBlocks(b.m, b.numbers, f, c, first); err != nil {
-			return err
-		}
-		all.Data, all.Zero = all.Data|need[i].Data, all.Zero|need[i].Zero
-		first += uint8(c.DataBlocks())
-	}
-	if all.Data|all.Zero == 0 {
-		return nil
-	}
-	var content *storepack.Frame
-	if all.Data != 0 {
-		var err error
-		if content, err = b.s.PackStore.Read(f.Ref); store.IsDamage(err) {
-			*b.bad = cmp.Or(*b.bad, err)
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
-	b.start(f)
-	first = 0
-	for i, c := range f.Head.Slots {
-		b.put(f, c, first, need[i], content)
-		first += uint8(c.DataBlocks())
-	}
-	return nil
-}
-
-// start begins a new run for the volume and point of f, unless f continues the current run.
-func (b *objectBuilder) start(f *store.Frame) {
-	b.newest = max(b.newest, f.Head.Point)
-	if b.began && b.volume == f.Head.Volume && b.point == f.Head.Point && f.Head.Slots[0].Slot > b.slot {
-		return
-	}
-	id := b.volumes[f.Head.Volume]
-	position, ok := b.positions[id]
-	if !ok {
-		position = uint32(len(b.catalogue.Volumes))
-		b.catalogue.Volumes = append(b.catalogue.Volumes, id)
-		b.positions[id] = position
-	}
-	b.began, b.volume, b.point = true, f.Head.Volume, f.Head.Point
-	b.builder.Start(position, f.Head.Point)
-}
-
-func (b *objectBuilder) put(f *store.Frame, c storepack.SlotChange, first uint8, n store.Live, content *storepack.Frame) {
-	if n.Data|n.Zero == 0 {
-		return
-	}
-	var blocks []storepack.Block
-	at := first
-	for i := range uint8(index.SlotBlocks) {
-		bit := uint16(1) << i
-		switch {
-		case n.Data&bit != 0:
-			h := f.Head.Blocks[at]
-			blocks = append(blocks, storepack.Block{Index: i, Class: h.Class, Leaf: h.Leaf, Data: content.Block(int(at))})
-		case n.Zero&bit != 0:
-			blocks = append(blocks, storepack.Block{Index: i})
-		}
-		if c.Data&bit != 0 {
-			at++
-		}
-	}
-	b.builder.Add(c.Slot, blocks)
-	b.slot = c.Slot
-}
-
-// check decodes the object again before anything depends on it.
-func (o *newObject) check(ring *keys.Ring) error {
-	if err := storepack.CheckObject(o.content, o.Catalogue, ring); err != nil {
-		return fmt.Errorf("an object failed verification before its upload to the bucket: %w", err)
-	}
-	return nil
 }
 
 // upload stores an object in the bucket, makes the cluster agree on it, and waits until this node has indexed it.
@@ -398,8 +224,45 @@ func (u *Uploader) RewriteSparse(ctx context.Context) error {
 		}
 		bad = cmp.Or(bad, err)
 		u.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
+		if u.tried[o.Pack] > 0 && h.s.Index.HasReferences() {
+			if u.referenced[o.Group] == nil {
+				u.referenced[o.Group] = map[uint32]bool{}
+			}
+			u.referenced[o.Group][o.Pack] = true
+		}
 	}
-	return bad
+	return errors.Join(bad, u.rewriteReferenced(ctx))
+}
+
+// Limits of the search for references to mostly dead objects.
+const (
+	searchPause = 100     // the pause after a search, as a multiple of the time that it took
+	searchLimit = 1 << 15 // references that one search returns
+)
+
+// rewriteReferenced moves the blocks out of mostly dead objects that the catalogues of those objects do not name. That needs a
+// search of the group's entries, so it handles all such objects of a group together.
+func (u *Uploader) rewriteReferenced(ctx context.Context) error {
+	for id, objects := range u.referenced {
+		began := time.Now()
+		if began.Before(u.nextSearch) {
+			break
+		}
+		found, err := u.objects.s.SearchEntries(ctx, store.Search{Packs: objects, Group: id, Limit: searchLimit})
+		u.nextSearch = began.Add(searchPause * time.Since(began))
+		frames := make([]store.Frame, len(found))
+		for i := range found {
+			frames[i] = store.Frame(found[i])
+		}
+		err = cmp.Or(err, u.uploadFrames(ctx, id, frames))
+		if err == nil && len(found) < searchLimit || store.IsDamage(err) {
+			delete(u.referenced, id)
+		}
+		if err != nil {
+			return fmt.Errorf("empty objects of group %s in the bucket: %w", id, err)
+		}
+	}
+	return nil
 }
 
 // framesOf lists the frames of an object, translated to the volume numbers of this node's index.
@@ -413,14 +276,11 @@ func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame,
 		return nil, err
 	}
 	var out []store.Frame
-	for _, f := range c.Frames {
-		same := numbers[c.Volumes[f.Volume]]
-		if len(same) == 0 {
-			continue
+	for _, r := range c.Contents(o.Pack) {
+		if same := numbers[c.Volumes[r.Head.Volume]]; len(same) > 0 && r.Ref.Pack == o.Pack {
+			r.Head.Volume = same[0]
+			out = append(out, store.Frame(r))
 		}
-		head := f.Head
-		head.Volume = same[0]
-		out = append(out, store.Frame{Ref: storepack.Ref{Pack: o.Pack, At: f.At, Len: f.Len}, Head: head})
 	}
 	return out, nil
 }

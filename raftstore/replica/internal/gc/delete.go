@@ -18,6 +18,7 @@ import (
 type Options struct {
 	CompactBytesPerSec int64
 	RepackAfter        time.Duration
+	ColdAfter          time.Duration
 	LingerBytes        int64
 	HasQuota           func(ident.GroupID) bool
 }
@@ -28,6 +29,8 @@ type Deleter struct {
 	s   *store.Store
 	opt Options
 
+	jobs sync.Mutex // see excludeJobs
+
 	mu        sync.Mutex
 	lingering lingering
 }
@@ -37,39 +40,44 @@ func NewDeleter(s *store.Store, opt Options) *Deleter {
 	return &Deleter{s: s, opt: opt}
 }
 
+// excludeJobs calls f while no other job of any Compactor rewrites a pack.
+func (d *Deleter) excludeJobs(f func() error) error {
+	d.jobs.Lock()
+	defer d.jobs.Unlock()
+	return f()
+}
+
 // DeleteDead deletes the store packs that have no live block. It first syncs the index, so that a crash cannot bring back a
 // reference to a deleted pack. After an error, the next call retries the remaining packs.
 func (d *Deleter) DeleteDead() error {
 	dead := slices.DeleteFunc(d.s.Index.Packs.TakeDead(), storepack.IsShared) // the cluster deletes objects in the bucket
-	dead = slices.DeleteFunc(dead, d.postponeIfOpen)
+	dead = slices.DeleteFunc(dead, d.postponeIfInUse)
 	if len(dead) == 0 {
 		return nil
 	}
-	err := d.s.Index.Sync()
+	err := d.s.Index.Checkpoint()
 	for _, no := range dead {
 		if err != nil {
 			d.s.Index.Packs.PutDead(no)
 			continue
 		}
-		err = d.deleteIfDead(no)
+		err = d.deleteRetired(no)
 	}
 	return err
 }
 
-// postponeIfOpen reports whether a pack is still being written, and if so queues it for the next call of DeleteDead.
-func (d *Deleter) postponeIfOpen(no uint32) bool {
-	open := d.s.PackStore.Size(no) > 0 && !d.s.PackStore.Closed(no)
-	if open {
+// postponeIfInUse retires a pack. If the pack is being written, is pinned or has live blocks again, it returns true and queues the
+// pack for the next call of DeleteDead.
+func (d *Deleter) postponeIfInUse(no uint32) bool {
+	retired := d.s.PackStore.Retire(no, func() bool { return d.s.Index.Packs.Usage(no).Live == 0 })
+	if !retired {
 		d.s.Index.Packs.PutDead(no)
 	}
-	return open
+	return !retired
 }
 
-// deleteIfDead deletes a closed store pack if it has no live block.
-func (d *Deleter) deleteIfDead(no uint32) error {
-	if d.s.Index.Packs.Usage(no).Live > 0 { // its last blocks entered the index after it was listed as dead
-		return nil
-	}
+// deleteRetired deletes a retired store pack, unless a rebuild of the index still needs it.
+func (d *Deleter) deleteRetired(no uint32) error {
 	if d.s.Opt.HasBucket {
 		if d.s.PackStore.Closed(no) && d.linger(no, d.s.PackStore.Size(no)) {
 			return nil

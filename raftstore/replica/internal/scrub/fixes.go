@@ -119,7 +119,11 @@ func (k *pass) commit(b *fixBatch) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	g.Exclusive(func() { err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, b) }) })
+	g.Exclusive(func() {
+		if err = k.s.Index.ForgetUnfinished(b.group); err == nil { // only committed entries may get references
+			err = k.withMover(func(m *index.Mover) error { return k.storeFixes(m, b) })
+		}
+	})
 	if err != nil {
 		return 0, err
 	}
@@ -149,19 +153,46 @@ func (k *pass) storeFixes(m *index.Mover, b *fixBatch) error {
 	if err := appended.Sync(); err != nil {
 		return err
 	}
+	var references storepack.References
 	for slot, blocks := range positions {
 		to := map[index.Loc]index.Loc{}
 		for at, p := range blocks {
 			to[at] = index.Loc{Ref: refs[p.Frame], Block: p.First}
 		}
 		for _, volume := range b.numbers {
+			if err := k.addReferences(&references, m, b, volume, slot, to); err != nil {
+				return err
+			}
 			if err := m.Move(volume, slot, to); err != nil {
 				return err
 			}
 		}
 	}
+	if err := k.s.AddReferences(references); err != nil {
+		return err
+	}
 	if err := m.Commit(); err != nil {
 		return err
 	}
 	return k.s.Index.Sync()
+}
+
+// addReferences adds references for the entries of a slot that shared a damaged block, because its new frame names only one address.
+func (k *pass) addReferences(list *storepack.References, m *index.Mover, b *fixBatch, volume uint32, slot uint64, to map[index.Loc]index.Loc) error {
+	entries, err := m.Entries(volume, slot)
+	if err != nil || !k.s.Index.HasReferences() {
+		return err
+	}
+	for _, e := range entries {
+		for i, block := range e.Slot {
+			f, fixed := b.slots[slot][block.Loc]
+			if !fixed || f.volume == volume && f.number == e.Number && int(f.block.Index) == i {
+				continue
+			}
+			at := to[block.Loc]
+			list.Add(storepack.Address{Volume: volume, Point: e.Number, Slot: slot, Index: uint8(i)},
+				storepack.BlockHead{Class: block.Class, Leaf: block.Leaf}, at.Ref, at.Block, 0)
+		}
+	}
+	return nil
 }

@@ -124,6 +124,9 @@ func (k *pass) readPacks() error {
 		if k.s.Ctx.Err() != nil {
 			return store.ErrClosed
 		}
+		if _, err := k.s.References(k.ctx, no); err != nil {
+			k.s.Opt.Logger.Error("scrub: cannot check or restore a reference file", "pack", no, "err", err)
+		}
 		if err := k.limiter.Wait(k.ctx, bytes); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}

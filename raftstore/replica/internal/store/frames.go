@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"math/bits"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
@@ -15,6 +16,7 @@ type Owners struct {
 	s       *Store
 	volumes map[uint32]volumeOf                   // by volume number
 	Numbers map[ident.GroupID]map[uint32][]uint32 // all numbers of a volume, by group and by each of those numbers
+	Groups  map[uint32]ident.GroupID              // by volume number, including numbers that no point uses
 }
 
 type volumeOf struct {
@@ -24,9 +26,10 @@ type volumeOf struct {
 
 // Owners returns the current mapping. A volume has several numbers if it left its group and came back.
 func (s *Store) Owners() (*Owners, error) {
-	o := &Owners{s: s, volumes: map[uint32]volumeOf{}}
+	o := &Owners{s: s, volumes: map[uint32]volumeOf{}, Groups: map[uint32]ident.GroupID{}}
 	same := map[volumeOf][]uint32{}
 	err := s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
+		o.Groups[v.Number] = g
 		// With a bucket, all blocks are uploaded. Without one, frames under a number that no point uses stay in their pack,
 		// because rebuilding the index needs the point records next to them.
 		if entries || s.Opt.HasBucket {
@@ -47,16 +50,37 @@ func (s *Store) Owners() (*Owners, error) {
 	return o, err
 }
 
-// Frame is the location and header of a frame in a pack.
-type Frame struct {
-	Ref  storepack.Ref
-	Head storepack.Head
+// Frame is the location and header of a frame in a pack, or a reference to such a frame. Only a reference has Positions.
+type Frame storepack.Reference
+
+// IsReference reports whether f has no content of its own.
+func (f *Frame) IsReference() bool { return f.Positions != nil }
+
+// BlockBytes returns the mean compressed size of the blocks.
+func (f *Frame) BlockBytes() uint32 { return f.Bytes / uint32(max(1, len(f.Head.Blocks))) }
+
+// Part is one slot of a Frame.
+type Part struct {
+	storepack.SlotChange
+	Frame *Frame
+	first int // index of the slot's first block in Frame.Head.Blocks
 }
 
-// Survey returns the frames of a pack by group, without those of volumes that no point contains. It skips damaged frames and
+// AppendParts appends the slots of f to parts.
+func (f *Frame) AppendParts(parts []Part) []Part {
+	first := 0
+	for _, c := range f.Head.Slots {
+		parts = append(parts, Part{c, f, first})
+		first += c.DataBlocks()
+	}
+	return parts
+}
+
+// Survey returns the frames of a pack and the references to them by group, without those of volumes that no point contains. It skips damaged frames and
 // returns the first such error in bad. If the index refers to a skipped frame, the pack keeps live blocks and is not deleted.
 func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err error) {
 	frames = map[ident.GroupID][]Frame{}
+	intact := map[storepack.Ref]bool{}
 	err = o.s.PackStore.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
 		if typ == storepack.TypePoint {
 			return nil
@@ -65,8 +89,9 @@ func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err e
 		if err != nil {
 			return err
 		}
+		intact[ref] = true
 		if of, ok := o.volumes[h.Volume]; ok {
-			frames[of.group] = append(frames[of.group], Frame{ref, h})
+			frames[of.group] = append(frames[of.group], Frame{Ref: ref, Head: h, Bytes: ref.Len})
 		}
 		return nil
 	}, func(_ storepack.Ref, err error) { bad = cmp.Or(bad, err) })
@@ -75,6 +100,15 @@ func (o *Owners) Survey(no uint32) (frames map[ident.GroupID][]Frame, bad, err e
 	}
 	if errors.Is(err, storepack.ErrDamaged) {
 		bad, err = cmp.Or(bad, err), nil
+	}
+	if err != nil {
+		return nil, bad, err
+	}
+	references, err := o.s.References(o.s.Ctx, no)
+	for _, r := range references {
+		if of, ok := o.volumes[r.Head.Volume]; ok && intact[r.Ref] {
+			frames[of.group] = append(frames[of.group], Frame(r))
+		}
 	}
 	return frames, bad, err
 }
@@ -101,36 +135,53 @@ const (
 	BatchSlots = 2048
 )
 
-// Live holds bit masks of the blocks of one slot in a frame that some point still needs.
-type Live struct {
-	Data uint16 // blocks whose content is in the frame
-	Zero uint16 // blocks that the frame records as zeroed
+// Block is a block that a Frame names. It may be a zeroed block.
+type Block struct {
+	storepack.Address
+	index.Block
+	Bytes uint32 // see Frame.BlockBytes
 }
 
-// LiveBlocks finds the live blocks of slot c in frame f by searching the slot's history under all numbers of its volume. first is
-// the position of the slot's first data block in the frame.
-func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, f *Frame, c storepack.SlotChange, first uint8) (Live, error) {
-	var n Live
-	for _, volume := range numbers[f.Head.Volume] {
-		entries, err := mover.Entries(volume, c.Slot)
-		if err != nil {
-			return n, err
+// blocks returns the blocks of p in the order of their addresses.
+func (p Part) blocks() []Block {
+	f, next := p.Frame, p.first
+	out := make([]Block, 0, bits.OnesCount16(p.Data|p.Zero))
+	for m := p.Data | p.Zero; m != 0; m &= m - 1 {
+		k := Block{Address: storepack.Address{Volume: f.Head.Volume, Point: f.Head.Point, Slot: p.Slot, Index: uint8(bits.TrailingZeros16(m))}}
+		if p.Data>>k.Index&1 != 0 {
+			k.Leaf, k.Class, k.Bytes = f.Head.Blocks[next].Leaf, f.Head.Blocks[next].Class, f.BlockBytes()
+			k.Loc = index.Loc{Ref: f.Ref, Block: uint8(next)}
+			if f.IsReference() {
+				k.Loc.Block = f.Positions[next]
+			}
+			next++
 		}
-		for k := range entries {
-			block := first
-			for m := c.Data; m != 0; m &= m - 1 {
-				i := bits.TrailingZeros16(m)
-				if at := entries[k].Slot[i].Loc; at.Ref == f.Ref && at.Block == block {
-					n.Data |= 1 << i
+		out = append(out, k)
+	}
+	return out
+}
+
+// LiveBlocks returns the blocks of p that some point still needs. It searches the slot's history under all numbers of its volume.
+func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Block, error) {
+	head, blocks := &p.Frame.Head, p.blocks()
+	var live uint16
+	for _, volume := range numbers[head.Volume] {
+		entries, err := mover.Entries(volume, p.Slot)
+		if err != nil {
+			return nil, err
+		}
+		for e := range entries {
+			for i := range blocks {
+				if k := &blocks[i]; !k.IsZero() && entries[e].Slot[k.Index].Loc == k.Loc {
+					live |= 1 << k.Index
 				}
-				block++
 			}
 		}
-		if volume == f.Head.Volume {
-			n.Zero = c.Zero &^ nonZeroBlocks(entries, f.Head.Point)
+		if volume == head.Volume {
+			live |= p.Zero &^ nonZeroBlocks(entries, head.Point)
 		}
 	}
-	return n, nil
+	return slices.DeleteFunc(blocks, func(k Block) bool { return live>>k.Index&1 == 0 }), nil
 }
 
 // nonZeroBlocks returns the mask of the blocks that are not zero in the oldest entry at or after number. If there is no such

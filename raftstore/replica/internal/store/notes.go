@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/weirstor/weir/raftstore/index"
@@ -11,11 +12,23 @@ import (
 // rebuilding the index needs apart from content: the records of retained points, and the records of zeroed blocks that a point
 // still reads as zero. If the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns stays.
 func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
+	if stays, err := s.saveNotes(no, false); err == nil {
+		return stays, nil
+	}
+	// The pack is deleted even after an error, to free space. A read may succeed when it is repeated, and a write goes to a new pack.
+	return s.saveNotes(no, true)
+}
+
+func (s *Store) saveNotes(no uint32, skipDamage bool) (stays bool, err error) {
 	n := notes{s: s, b: storepack.Builder{Frees: true}}
 	if n.m, err = s.Index.NewMover(); err != nil {
 		return false, err
 	}
-	err = s.PackStore.Survey(no, n.frame, func(storepack.Ref, error) {}) // damaged frames are lost anyway
+	var damage error
+	err = s.PackStore.Survey(no, n.frame, func(_ storepack.Ref, err error) { damage = err })
+	if !skipDamage {
+		err = cmp.Or(err, damage)
+	}
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
 		if errors.Is(err, storepack.ErrNotFound) {
 			return false, nil

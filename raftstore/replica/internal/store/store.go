@@ -30,6 +30,7 @@ type Options struct {
 	HasBucket    bool // store packs are uploaded to a bucket
 	Peer         Peer
 	Locked       func(ident.GroupID) bool
+	Domain       func(ident.GroupID) string
 
 	FrameCacheBytes int64
 	IndexCacheBytes int64
@@ -50,6 +51,8 @@ type Store struct {
 	readers keptReaders
 	closeMu sync.RWMutex // read-locked by WhileOpen
 	closed  bool
+
+	referencesMu sync.Mutex // keeps the reference files and their recorded lengths consistent
 
 	Written   atomic.Int64          // bytes of frames written for new points since Open
 	Rewritten atomic.Int64          // bytes of frames written by compaction since Open
@@ -134,6 +137,11 @@ const lostIndexPacks = 16
 // CheckAgainstPacks returns an error if the index, which contains the given number of groups, does not match the store packs.
 // Otherwise it queues the unreferenced packs for deletion.
 func (s *Store) CheckAgainstPacks(groups int) error {
+	examined, err := s.Index.Packs.Examined()
+	if err != nil {
+		return err
+	}
+	s.PackStore.Skip(examined)
 	usage := s.Index.Packs.All()
 	for no := range usage {
 		if !storepack.IsShared(no) {

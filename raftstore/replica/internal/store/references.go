@@ -1,0 +1,176 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
+)
+
+// endUnknown is the recorded end of a reference file that must be written again. No file is that long, so it counts as damaged.
+const endUnknown = math.MaxInt32
+
+// AddReferences durably records references to local packs. It must precede the change of their index entries. The caller keeps the
+// packs from being deleted until then.
+func (s *Store) AddReferences(all storepack.References) error {
+	if len(all) == 0 {
+		return nil
+	}
+	if err := s.Index.AllowReferences(); err != nil {
+		return err
+	}
+	byPack := map[uint32]storepack.References{}
+	for _, r := range all {
+		byPack[r.Ref.Pack] = append(byPack[r.Ref.Pack], r)
+	}
+	for _, no := range slices.Sorted(maps.Keys(byPack)) {
+		if err := s.appendReferences(no, byPack[no]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) appendReferences(no uint32, list storepack.References) error {
+	s.referencesMu.Lock()
+	defer s.referencesMu.Unlock()
+	state, err := s.Index.Packs.State(no)
+	if err != nil {
+		return err
+	}
+	if state.ReferencesEnd == endUnknown {
+		return fmt.Errorf("the reference file of store pack %d is waiting for its repair", no)
+	}
+	end, err := s.PackStore.AppendReferences(no, state.ReferencesEnd, list)
+	if errors.Is(err, storepack.ErrFull) {
+		return err
+	}
+	if err != nil { // the state of the file is unknown
+		s.NoteDamage(storepack.ErrDamaged)
+		return errors.Join(err, s.setReferencesEnd(no, endUnknown))
+	}
+	return s.Index.Packs.UpdateState(no, func(state *index.PackState) {
+		state.ReferencesEnd = end
+		for i := range list {
+			state.SavedBytes += int64(list[i].Bytes)
+		}
+	})
+}
+
+func (s *Store) setReferencesEnd(no uint32, end int64) error {
+	return s.Index.Packs.UpdateState(no, func(state *index.PackState) { state.ReferencesEnd = end })
+}
+
+// References returns the references to a local pack. If their file is damaged or missing, it first restores the file from the index,
+// which reads all entries.
+func (s *Store) References(ctx context.Context, no uint32) (storepack.References, error) {
+	if !s.PackStore.Pin(no) {
+		return nil, nil
+	}
+	defer s.PackStore.Unpin(no)
+	s.referencesMu.Lock()
+	file, err := s.readReferencesLocked(no)
+	s.referencesMu.Unlock()
+	if err != nil || file.Damage == nil {
+		return file.References, err
+	}
+	s.Opt.Logger.Warn("replica: restoring a damaged reference file from the snapshot index", "pack", no, "err", file.Damage)
+	// A rebuild may find dead frames of deleted points between two entries, so each entry needs its own reference.
+	found, err := s.SearchEntries(ctx, Search{Packs: map[uint32]bool{no: true}, EveryEntry: true, Limit: math.MaxInt})
+	if err != nil {
+		return nil, err
+	}
+	return s.restoreReferences(no, found)
+}
+
+func (s *Store) readReferencesLocked(no uint32) (storepack.ReferenceFile, error) {
+	state, err := s.Index.Packs.State(no)
+	if err != nil || state.ReferencesEnd == 0 {
+		return storepack.ReferenceFile{}, err
+	}
+	return s.PackStore.ReadReferences(no, state.ReferencesEnd)
+}
+
+// restoreReferences replaces a damaged reference file. It keeps the valid part, which may have grown during the search for found.
+func (s *Store) restoreReferences(no uint32, found storepack.References) (storepack.References, error) {
+	s.referencesMu.Lock()
+	defer s.referencesMu.Unlock()
+	file, err := s.readReferencesLocked(no)
+	if err != nil || file.Damage == nil {
+		return file.References, err
+	}
+	// After a crash, the old length must not be applied to the new file.
+	if err := errors.Join(s.setReferencesEnd(no, endUnknown), s.Index.Sync()); err != nil {
+		return nil, err
+	}
+	all := append(file.References, found...)
+	end, err := s.PackStore.ReplaceReferences(no, all)
+	if err != nil {
+		return nil, err
+	}
+	return all, s.setReferencesEnd(no, end)
+}
+
+// Search selects blocks of index entries.
+type Search struct {
+	Packs      map[uint32]bool // the packs or objects that have the content
+	Group      ident.GroupID   // zero for all groups
+	EveryEntry bool            // a block is also listed if the next older entry has the same location
+	Limit      int             // the search ends at about this number of references
+}
+
+// SearchEntries reads the entries of committed points, and returns a reference for each selected block.
+func (s *Store) SearchEntries(ctx context.Context, q Search) (found storepack.References, err error) {
+	groups := map[uint32]ident.GroupID{}
+	err = s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
+		if entries && (q.Group.IsZero() || q.Group == g) {
+			groups[v.Number] = g
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	for volume, g := range groups {
+		newest, err := s.Index.Points.Newest(g)
+		if err == nil {
+			err = s.searchVolume(ctx, q, volume, newest.Number, &found)
+		}
+		if IgnoreNoPoint(err) != nil {
+			return nil, err
+		}
+	}
+	return found, ctx.Err()
+}
+
+func (s *Store) searchVolume(ctx context.Context, q Search, volume uint32, newest uint64, found *storepack.References) error {
+	var last index.Slot // the entry that waits to be compared with the next older one
+	at := storepack.Address{Volume: volume}
+	list := func(older *index.Slot) {
+		for i, k := range last {
+			if q.Packs[k.Loc.Pack] && (q.EveryEntry || older == nil || k.Loc != older[i].Loc) {
+				at.Index = uint8(i)
+				found.Add(at, storepack.BlockHead{Class: k.Class, Leaf: k.Leaf}, k.Loc.Ref, k.Loc.Block, k.Loc.Len/storepack.FrameBlocksMax)
+			}
+		}
+	}
+	err := s.Index.Each(volume, 0, func(slot, number uint64, entry *index.Slot) bool {
+		switch {
+		case number > newest:
+			return true
+		case slot == at.Slot:
+			list(entry)
+		default:
+			list(nil)
+		}
+		last, at.Slot, at.Point = *entry, slot, number
+		return len(*found) < q.Limit && ctx.Err() == nil
+	})
+	list(nil)
+	return err
+}

@@ -1,0 +1,82 @@
+package raftstore
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// One gateway writes some content once, and another group writes it twice. The setting lending decides how many copies remain.
+//
+//weir:race-full-only
+func TestStoreSharesWithinLendingDomains(t *testing.T) {
+	for name, d := range map[string]struct {
+		scope  DedupScope
+		second string
+		copies int64
+	}{
+		"default":          {"", "other", 1},
+		"the same gateway": {DedupGateway, "gw", 1},
+		"another gateway":  {DedupGateway, "other", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestCluster(t)
+			c.real = true
+			opt := c.options("n1")
+			opt.Lending, opt.coldAfter = d.scope, 50*time.Millisecond
+			n := c.openWith("n1", opt)
+			if err := n.WaitReady(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			const size = 256 << 10
+			a, b := c.borrowingGateway("gw", 1<<20, nil), c.borrowingGateway(d.second, 1<<20, nil)
+			once := noise(1, size)
+			twice := slices.Repeat(once, 2)
+			a.write(once, 0)
+			a.shows(c, once)
+			b.write(twice, 0)
+			b.shows(c, twice)
+			testenv.Until(t, "the duplicates are gone", func() bool { return n.StoreUsage().PackBytes/size == d.copies })
+			a.shows(c, once)
+			b.shows(c, twice)
+		})
+	}
+}
+
+// A cluster enables references by itself, keeps one of three copies in its bucket, and is recovered from there.
+//
+//weir:race-full-only
+func TestRecoverSharedBlocks(t *testing.T) {
+	c := startBucketCluster(t, 1, buckettest.New(), nil)
+	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
+	const size = 256 << 10
+	g, content := c.borrowingGateway("gw", 1<<20, nil), noise(1, size)
+	for i := range 3 {
+		g.write(content, int64(i)*size)
+		g.shows(c, slices.Repeat(content, i+1))
+		c.inBucket()
+	}
+	head := g.Commit()
+	testenv.Until(t, "the objects without content are deleted", func() bool { return len(c.objects()) == 1 })
+	c.told("n1", g.Group())
+	c.stop("n1")
+	if err := os.RemoveAll(filepath.Join(c.dir, "n1")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.recover("n1", false); err != nil {
+		t.Fatal(err)
+	}
+	d, err := c.start("n1").Device(head, g.Volume())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, 3*size)
+	if err := d.ReadAt(got, 0); err != nil || !slices.Equal(got, slices.Repeat(content, 3)) {
+		t.Errorf("the recovered point has other content: %v", err)
+	}
+}
