@@ -211,7 +211,7 @@ func showStore(p *output.Printer, s *api.Store) {
 	if s == nil {
 		return
 	}
-	p.Row("  store", output.USize(s.StorePackBytes)+", content "+output.USize(s.LiveBytes)+" live, "+output.USize(s.DeadBytes)+" to be freed")
+	p.Row("  store", output.USize(s.StorePackBytes)+" stored; logical size "+output.USize(s.LiveBytes)+" live, "+output.USize(s.DeadBytes)+" expired")
 	p.Row("  wire packs", output.USize(s.WirePackBytes))
 	if b := s.Bucket; b != nil {
 		p.Row("  bucket", b.Address+", "+output.USize(b.Bytes)+" in "+strconv.FormatUint(b.Objects, 10)+" objects, "+output.USize(b.WaitingBytes)+" waiting")
