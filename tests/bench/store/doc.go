@@ -1,0 +1,11 @@
+// Command store measures the space that a node's store takes once it is idle, beside restic and borg.
+//
+//	go run ./tests/bench/store [-copy-mib N] [MACHINE...]
+//
+// It always measures four copies of random data. A MACHINE is a comma-separated list of raw images of one disk, the oldest first,
+// such as web-installed.img,web-updated.img. Each machine is a group, and each image is a recovery point. The command measures the
+// first image alone, and then all images together. It runs the encoder and the store in one process.
+//
+// For the rates, run the jobs first-sync and point-read of the parent command with WEIR_BINARY set to each release. With -idle 20m,
+// point-read reads cold packs.
+package main
