@@ -129,7 +129,7 @@ func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, err
 	}
 	if t.localOnlyLocked(volume) && !c.isLocal() {
 		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers; to grant access, run: weir volume access set %s --host %s",
-			base(name), shell.Word(base(name)), c.Addr.Unmap())
+			base(name), shell.Word(base(name)), shell.Word(c.Addr.Unmap().String()))
 	}
 	r := t.rulesLocked(volume)
 	return r.check(base(name), c)
