@@ -33,6 +33,7 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 		t.Fatalf("the node must mark earlier points, but not the newest one: %+v", points)
 	}
 	wants(t, weir(t, ctx, s.node, "group", "machine", "gw1/web", "--point", fmt.Sprint(points[suspect].Point.End), "--json"), api.SuspectText)
+	wants(t, weir(t, ctx, s.node, "failover", "gw1/web", "--at", fmt.Sprint(points[suspect].Point.End), "--dry-run"), api.SuspectText)
 	wants(t, s.weir("protect", "show", "web"), "every block since", "weir verify --group web")
 	wants(t, s.weir("verify", "--group", "web"), "machine web equals its copy")
 

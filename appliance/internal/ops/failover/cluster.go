@@ -42,6 +42,8 @@ type Points interface {
 	PointAt(ctx context.Context, group ident.GroupID, t, now time.Time) (*rpc.PointInfo, error)
 	// ExactPoint returns the point that has the end and the digest of p.
 	ExactPoint(ctx context.Context, group ident.GroupID, p api.Point) (*rpc.PointInfo, error)
+	// SuspectPoints returns the points of a group that may differ from its protected machine.
+	SuspectPoints(ctx context.Context, group []byte) []api.SuspectPoints
 	// LostRanges returns the ranges of p that are known to have no good copy.
 	LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error)
 	// DataBytes returns the size of a volume at p without its holes.
@@ -120,6 +122,10 @@ func (c clusterAdapter) CompareDisk(ctx context.Context, d api.Disk, report func
 
 func (c clusterAdapter) DetachDisk(ctx context.Context, d api.Disk) error {
 	return cluster.PromoteDisk(ctx, c.client, migrate.Disk{ID: d.ID, Node: d.Node, Place: d.Place})
+}
+
+func (c clusterAdapter) SuspectPoints(ctx context.Context, group []byte) []api.SuspectPoints {
+	return c.client.SuspectPoints(ctx, group)
 }
 
 func (c clusterAdapter) LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error) {

@@ -301,6 +301,8 @@ func (s *fakeSite) DeleteClone(_ context.Context, name string, _ bool) error {
 
 func (s *fakeSite) LostBlocks(string) api.VolumeRanges { return s.lostInFill }
 
+func (s *fakeSite) SuspectPoints(context.Context, []byte) []api.SuspectPoints { return nil }
+
 func (s *fakeSite) LostRanges(context.Context, *rpc.PointInfo) (api.VolumeRanges, error) {
 	return slices.Clone(s.lostAtPoints), nil
 }

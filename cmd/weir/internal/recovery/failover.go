@@ -159,6 +159,9 @@ func showUnreadable(p *output.Printer, f api.Failover) {
 	if f.Error != "" {
 		p.Line("  WARNING: %s: %s", f.Name, f.Error)
 	}
+	if f.Suspect {
+		p.Line("  WARNING: %s: %s", f.Name, api.SuspectText)
+	}
 	if f.Unreadable > 0 {
 		p.Line("  %s has %s, which damage at the provider has made unreadable", f.Name, english.Plural(int(f.Unreadable), "later point", ""))
 	}
