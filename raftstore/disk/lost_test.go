@@ -81,7 +81,7 @@ func TestRedoKeepsTheLastCopy(t *testing.T) {
 	m := h.add(slices.Concat(bytes.Repeat([]byte{7}, leaf.BlockSize), make([]byte, 8*leaf.BlockSize), bytes.Repeat([]byte{8}, 512)))
 	r := newRig(t, h, newPlatter(), vfs.NewMem(), Refuse)
 	defer r.close()
-	r.p.fail = 2
+	r.p.fail = 3 // after the gap is zeroed and one block is written
 	_ = r.refuses(errWrite)
 	h.lost = ranges.Set{{Off: int64(bytes.IndexAny(r.p.content, "\x07\x08")), Len: 512}}
 	r.follow()
