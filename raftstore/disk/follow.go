@@ -164,7 +164,7 @@ func (d *Disk) change(ctx context.Context, from mark, to Content, p *plan) error
 	return d.finish(to, p)
 }
 
-// finish writes the blocks of a plan, starting with the important ones, and marks the disk clean. The sidecar must be in
+// finish writes the blocks of a plan, and marks the disk clean. The sidecar must be in
 // phaseApplying, and must list those blocks.
 func (d *Disk) finish(to Content, p *plan) error {
 	if err := d.grow(to.Size()); err != nil {
@@ -172,13 +172,10 @@ func (d *Disk) finish(to Content, p *plan) error {
 	}
 	blocks, lost := p.written(), &d.copier.lost
 	d.status.set(func(s *Status) {
-		s.ChangeBytes, s.ChangedBytes = (p.important.Len()+blocks.Len())*leaf.BlockSize, 0
+		s.ChangeBytes, s.ChangedBytes = blocks.Len()*leaf.BlockSize, 0
 	})
-	if err := d.copier.writeAll(to, p.important, nil, small); err != nil {
-		return err
-	}
 	lost.blocks = lost.blocks.Without(blocks)
-	if err := d.copier.writeAll(to, blocks, p.bridges, priorityOf(uint64(blocks.Len()))); err != nil {
+	if err := d.copier.writeAll(to, blocks, p.bridges, priorityOf(uint64(blocks.Len()), p.important+uint64(p.bridges.Len()))); err != nil {
 		return err
 	}
 	state, err := lost.stateOf(to)

@@ -18,15 +18,15 @@ const bridgeBlocksMax = 4
 // plan lists the blocks that must be written to bring a disk to a point.
 type plan struct {
 	blocks    ranges.Set // all blocks that change
-	important ranges.Set // the changed blocks that hold file system metadata
+	important uint64     // number of changed blocks that hold metadata, or a small or medium change
 	bridges   ranges.Set // unchanged blocks that are rewritten to join writes; the disk already matches the point there
 	foreign   ranges.Set // blocks with unexpected content on the disk
 }
 
 func (p *plan) add(block uint64, c classify.Class) {
 	p.blocks.Add(int64(block), 1)
-	if c == classify.MetadataOnly {
-		p.important.Add(int64(block), 1)
+	if c != classify.LargeData && c != classify.ZeroBlock {
+		p.important++
 	}
 }
 
@@ -41,7 +41,7 @@ func (p *plan) written() ranges.Set {
 // difference finds the blocks in which two points differ, and checks that the disk matches from in those blocks.
 func (k *copier) difference(ctx context.Context, v Volume, from, to Content) (*plan, error) {
 	c := &comparison{k: k, from: from, to: to, plan: &plan{}}
-	k.job.setPriority(priorityOf(0))
+	k.job.setPriority(small)
 	err := v.Changed(from, to, func(first, count uint64) error {
 		return eachStep(blockRange(first, count), func(first, count uint64) error { return c.add(ctx, first, count) })
 	})
@@ -60,6 +60,7 @@ type comparison struct {
 	from, to Content // from is nil for zeroes
 	plan     *plan
 	found    uint64   // number of blocks in plan
+	bridged  uint64   // number of those that are bridges
 	window   leaf.Run // not compared yet
 	was, is  [stepBlocks]BlockInfo
 	waiting  []differing // found, but not yet compared with the disk
@@ -164,10 +165,7 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	if err := c.read(b, int64(first)*leaf.BlockSize, was); err != nil {
 		return err
 	}
-	before := priorityOf(c.found)
-	if c.found += uint64(len(is)); priorityOf(c.found) != before {
-		c.k.job.setPriority(priorityOf(c.found))
-	}
+	before := c.priority()
 	size := int64(0)
 	if c.from != nil {
 		size = c.from.Size()
@@ -176,6 +174,7 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 		block, data := first+uint64(i), b[i*leaf.BlockSize:(i+1)*leaf.BlockSize]
 		if was[i].Leaf == is[i].Leaf {
 			c.plan.bridges.Add(int64(block), 1)
+			c.bridged++
 		} else {
 			c.plan.add(block, is[i].Class)
 		}
@@ -184,8 +183,15 @@ func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 			c.plan.foreign.Add(int64(block), 1)
 		}
 	}
+	c.found += uint64(len(is))
+	if now := c.priority(); now != before {
+		c.k.job.setPriority(now)
+	}
 	return nil
 }
+
+// priority returns the priority of the part of the change that has been found.
+func (c *comparison) priority() priority { return priorityOf(c.found, c.plan.important+c.bridged) }
 
 // holeBytesMin is the length from which checking for a hole is cheaper than reading the range.
 const holeBytesMin = 64 << 10

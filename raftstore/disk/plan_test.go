@@ -2,12 +2,10 @@ package disk
 
 import (
 	"bytes"
-	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
@@ -39,9 +37,9 @@ func TestBridges(t *testing.T) {
 	h.add(h.changedAt(content, 10, 12, 17, 23, 255, 257, 500, 502, 700))
 	r.follow()
 	r.shows(h.points[1])
-	// Six runs: 10 to 17, 23, 255 to 257, 500, 502 (a hole separates these two) and 700. Three metadata blocks, which go first: 12, 500 and
-	// 700. Then Grow and Sync.
-	if want := 6 + 3 + 2; writes != want {
+	// Six runs: 10 to 17, 23, 255 to 257, 500, 502 (a hole separates these two) and 700. The metadata blocks 12, 500 and 700 are
+	// written only once. Then Grow and Sync.
+	if want := 6 + 2; writes != want {
 		t.Errorf("%d operations, want %d", writes, want)
 	}
 	p.step = func() {}
@@ -71,48 +69,6 @@ func TestBridgeThatMoves(t *testing.T) {
 	}
 	r.follow()
 	r.shows(h.points[1])
-}
-
-// TestRunsBefore splits random sets at random blocks.
-
-// TestMetadataIsWrittenFirst inspects the disk before each operation of an apply. No other block may change until all file system metadata
-// blocks are written.
-func TestMetadataIsWrittenFirst(t *testing.T) {
-	h := newHistory(23)
-	p := newPlatter()
-	p.created = true
-	r := newRig(t, h, p, vfs.NewMem(), Refuse)
-	content := h.filled(1024)
-	h.add(content)
-	r.follow()
-	var important, others []int
-	infos := make([]BlockInfo, 1024)
-	next := h.add(h.changedAt(content, 10, 30, 60, 100, 200, 300, 400, 500, 600, 700))
-	if err := next.Blocks(0, infos); err != nil {
-		t.Fatal(err)
-	}
-	for _, b := range []int{10, 30, 60, 100, 200, 300, 400, 500, 600, 700} {
-		if infos[b].Class == classify.MetadataOnly {
-			important = append(important, b)
-		} else {
-			others = append(others, b)
-		}
-	}
-	if len(important) == 0 || len(others) == 0 || important[len(important)-1] < others[0] {
-		t.Fatalf("metadata %v, others %v: the test means nothing", important, others)
-	}
-	old := func(b int) bool {
-		at := b * leaf.BlockSize
-		return bytes.Equal(p.content[at:at+leaf.BlockSize], content[at:at+leaf.BlockSize])
-	}
-	p.step = func() {
-		if slices.ContainsFunc(important, old) && slices.ContainsFunc(others, func(b int) bool { return !old(b) }) {
-			t.Error("an ordinary block is written before one with metadata")
-		}
-	}
-	r.follow()
-	p.step = func() {}
-	r.shows(next)
 }
 
 // The check before an apply lags behind the search for differences, so that the disk can read ahead. It still reaches every block.

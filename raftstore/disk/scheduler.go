@@ -10,9 +10,10 @@ import (
 type priority uint8
 
 const (
-	bulk    priority = iota // large changes and read-only work
-	small                   // file system metadata, and changes of at most smallBlocks
-	awaited                 // a caller is waiting for the disk: weir wait, or a cutover
+	bulk      priority = iota // large changes and read-only work
+	important                 // large changes that consist mostly of metadata and small data
+	small                     // changes of at most smallBlocks
+	awaited                   // a caller is waiting for the disk: weir wait, or a cutover
 )
 
 const (
@@ -24,12 +25,16 @@ const (
 	workMin  = yieldMax / 4
 )
 
-// priorityOf returns the priority of a change of the given number of blocks.
-func priorityOf(blocks uint64) priority {
-	if blocks > smallBlocks {
-		return bulk
+// priorityOf returns the priority of a change of the given number of blocks, of which notBulk hold no bulk data. A disk is unusable
+// until its whole change is written, so all of its blocks have one priority.
+func priorityOf(blocks, notBulk uint64) priority {
+	switch {
+	case blocks <= smallBlocks:
+		return small
+	case notBulk > blocks/2:
+		return important
 	}
-	return small
+	return bulk
 }
 
 // Scheduler schedules the disks that share it: between two steps of its work, a disk yields while others have more

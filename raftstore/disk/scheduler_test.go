@@ -20,6 +20,7 @@ import (
 type race struct {
 	t     *testing.T
 	order *Scheduler
+	mixed string // name of the disk whose blocks are mostly metadata and small data
 
 	mu  sync.Mutex
 	ops []string
@@ -56,8 +57,12 @@ func (r *race) racer(name string, blocks int) (*rig, context.CancelFunc) {
 	}
 	rig.Disk = d
 	ctx, cancel := context.WithCancel(r.t.Context())
+	var volume Volume = &benchVolume{history: v}
+	if name == r.mixed {
+		volume = v
+	}
 	go func() {
-		if err := d.Follow(ctx, &benchVolume{history: v}); err != nil && !errors.Is(err, context.Canceled) {
+		if err := d.Follow(ctx, volume); err != nil && !errors.Is(err, context.Canceled) {
 			r.t.Error(err)
 		}
 	}()
@@ -91,6 +96,22 @@ func TestSmallChangeGoesFirst(t *testing.T) {
 			t.Errorf("the large change went on with %d steps during the small one", n)
 		}
 		tiny.shows(tiny.h.points[0])
+		large.shows(large.h.points[0])
+	})
+}
+
+// Bulk data yields to a change of the same size that consists mostly of metadata and small data.
+func TestImportantChangeGoesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &race{t: t, order: &Scheduler{}, mixed: "database"}
+		large, _ := r.racer("large", largeBlocks)
+		time.Sleep(4 * operation)
+		database, _ := r.racer("database", largeBlocks)
+		time.Sleep(time.Hour)
+		if n := r.between("database"); n > 1 { // one may already be in progress
+			t.Errorf("bulk data took %d steps during the important change", n)
+		}
+		database.shows(database.h.points[0])
 		large.shows(large.h.points[0])
 	})
 }
