@@ -37,6 +37,7 @@ type (
 	FetchFunc     = ingest.FetchFunc
 	Peer          = ingest.Peer
 	ChangeLister  = ingest.ChangeLister
+	ClassLister   = ingest.ClassLister
 	MismatchError = ingest.MismatchError
 )
 

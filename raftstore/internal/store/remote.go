@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -36,7 +37,10 @@ func NewRemoteReplicas(raft *consensus.Server, peers *port.Peers) *RemoteReplica
 	return &RemoteReplicas{raft: raft, peers: peers}
 }
 
-var _ replica.ChangeLister = (*RemoteReplicas)(nil)
+var (
+	_ replica.ChangeLister = (*RemoteReplicas)(nil)
+	_ replica.ClassLister  = (*RemoteReplicas)(nil)
+)
 
 func fromPeers[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, ask func(context.Context, rpc.ProviderClient) (Rep, error)) (Rep, error) {
 	return AskReplicas(ctx, r, p, fmt.Errorf("%w: point %s", replica.ErrNotIngested, p), ask)
@@ -105,15 +109,26 @@ func (r *RemoteReplicas) Extents(ctx context.Context, p ident.Point, v ident.Vol
 
 // Changes implements replica.ChangeLister.
 func (r *RemoteReplicas) Changes(ctx context.Context, p, since ident.Point, v ident.VolumeID, off, n int64) (replica.Explanation, error) {
+	x, err := r.explain(ctx, p, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off, Length: n})
+	x.Since = since
+	return x, err
+}
+
+// Content implements replica.ClassLister.
+func (r *RemoteReplicas) Content(ctx context.Context, p ident.Point, v ident.VolumeID, off, n int64) (replica.Explanation, error) {
+	return r.explain(ctx, p, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Content: true, Volume: v.UUID[:], Offset: off, Length: n})
+}
+
+func (r *RemoteReplicas) explain(ctx context.Context, p ident.Point, q *rpc.ExplainPointRequest) (replica.Explanation, error) {
 	m, err := fromPeers(ctx, r, p, func(ctx context.Context, c rpc.ProviderClient) (*rpc.ExplainPointReply, error) {
-		return c.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off, Length: n})
+		return c.ExplainPoint(ctx, q)
 	})
 	if err != nil {
 		return replica.Explanation{}, err
 	}
-	x := replica.Explanation{Since: since, Omitted: m.GetOmitted(), End: m.GetEnd()}
+	x := replica.Explanation{Omitted: m.GetOmitted(), End: m.GetEnd()}
 	for _, c := range m.GetChunks() {
-		x.Changes = append(x.Changes, replica.Change{Off: c.GetOffset(), Len: c.GetLength(), Zero: c.GetZero()})
+		x.Changes = append(x.Changes, replica.Change{Off: c.GetOffset(), Len: c.GetLength(), Class: classify.Class(c.GetClass()), Zero: c.GetZero()})
 	}
 	return x, nil
 }

@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
@@ -44,6 +43,7 @@ type call struct {
 	first   uint64
 	count   int
 	leaves  []leaf.Leaf // as reported by the peer
+	classes classList   // of a range that includes the blocks
 	content []byte
 }
 
@@ -91,17 +91,20 @@ func (c *comparison) compareRanges(ctx context.Context) error {
 		if err == nil && len(k.leaves) != k.count {
 			err = fmt.Errorf("%w: %d leaves, asked for %d", target.ErrOutOfRange, len(k.leaves), k.count)
 		}
+		if err == nil {
+			k.classes = c.peerClasses(ctx, k.first, k.count)
+		}
 		return err
 	})
 	for i := 0; i < len(calls) && err == nil; i++ {
-		err = c.differing(ctx, calls[i].first, calls[i].leaves)
+		err = c.differing(ctx, calls[i].first, calls[i].leaves, calls[i].classes)
 	}
 	return err
 }
 
 // differing queues reads for the runs of blocks whose leaves differ from this node's. Zero blocks are skipped, because add has
 // handled them.
-func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.Leaf) error {
+func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.Leaf, classes classList) error {
 	mine, err := c.localLeaves(first, len(theirs))
 	if err != nil {
 		return err
@@ -121,7 +124,7 @@ func (c *comparison) differing(ctx context.Context, first uint64, theirs []leaf.
 			n++
 		}
 		p := &c.runs
-		p.calls, p.blocks = append(p.calls, call{first: first + uint64(i), count: n, leaves: theirs[i : i+n]}), p.blocks+n
+		p.calls, p.blocks = append(p.calls, call{first: first + uint64(i), count: n, leaves: theirs[i : i+n], classes: classes}), p.blocks+n
 		if p.blocks >= copyFlight || len(p.calls) == CopyCalls {
 			if err := c.readRuns(ctx); err != nil {
 				return err
@@ -156,10 +159,21 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 func (c *comparison) readRuns(ctx context.Context) error {
 	calls, err := c.runs.ask(ctx, c.read)
 	for i := 0; i < len(calls) && err == nil; i++ {
-		k := &calls[i]
-		err = c.a.emit(codec.Chunk{Volume: c.v.id, Off: int64(k.first) * leaf.BlockSize, Len: int64(len(k.content)), Class: classify.LargeData, Data: k.content})
+		err = c.emit(&calls[i])
 	}
 	return err
+}
+
+// emit adds the fetched content of k to the assembly, as one chunk for each run of a class.
+func (c *comparison) emit(k *call) error {
+	for off, rest := int64(k.first)*leaf.BlockSize, k.content; len(rest) > 0; {
+		class, n := k.classes.run(off, int64(len(rest)))
+		if err := c.a.emit(codec.Chunk{Volume: c.v.id, Off: off, Len: n, Class: class, Data: rest[:n]}); err != nil {
+			return err
+		}
+		off, rest = off+n, rest[n:]
+	}
+	return nil
 }
 
 // read fetches the content of a run, and checks it against the leaves that the peer reported.
