@@ -2,7 +2,10 @@ package classify
 
 import (
 	"encoding/json"
+	"math/rand/v2"
+	"slices"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -32,49 +35,64 @@ func TestAnyByteIsATag(t *testing.T) {
 	}
 }
 
-func TestGuess(t *testing.T) {
+func randomBytes(n int) []byte {
+	p := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(p) // never fails
+	return p
+}
+
+func TestTagsWithoutHistory(t *testing.T) {
 	b := &builder{size: 1 << 30}
 	b.add(0, 1<<30, Data)
 	b.add(1<<20, 1<<20, InodeTable)
-	tagger := NewTagger()
-	if tagger.Known() != nil {
-		t.Error("a new tagger knows something")
-	}
+	tagger, random := NewTagger(), randomBytes(128<<10)
 	tagger.SetMap(b.build("x"))
-	full := make([]byte, 128<<10)
-	for i := range full {
-		full[i] = 1
-	}
-	tail := make([]byte, 12288)
-	tail[12287] = 1
 	for _, c := range []struct {
 		name string
 		p    []byte
 		off  int64
-		want Tag
+		want Tag // its low byte
+		bulk bool
 	}{
-		{"zeroes", make([]byte, 64<<10), 0, MakeTag(ZeroBlock, Data, false)},
-		{"zeroes of no whole page", make([]byte, 5000), 100, MakeTag(ZeroBlock, Data, false)},
-		{"only the last byte set", tail, 40 << 10, MakeTag(SmallData, Data, false)},
-		{"one page", full[:4096], 0, MakeTag(SmallData, Data, false)},
-		{"the page behind", full[:4096], 4096, MakeTag(SmallData, Data, true)},
-		{"a stream", full[:32<<10], 8192, MakeTag(LargeData, Data, true)},
-		{"32 KiB elsewhere", full[:32<<10], 5 << 20, MakeTag(MediumData, Data, false)},
-		{"128 KiB", full, 9 << 20, MakeTag(LargeData, Data, false)},
-		{"inodes", full[:4096], 1<<20 + 8192, MakeTag(MetadataOnly, InodeTable, false)},
-		{"beyond what is known", full[:4096], 2 << 30, MakeTag(SmallData, Unknown, false)},
-		{"nothing", nil, 7, MakeTag(ZeroBlock, Data, false)},
+		{"zeroes", make([]byte, 64<<10), 0, MakeTag(ZeroBlock, Data, false), false},
+		{"zeroes of no whole page", make([]byte, 5000), 100, MakeTag(ZeroBlock, Data, false), false},
+		{"128 KiB", random, 9 << 20, MakeTag(LargeData, Data, false), true},
+		{"a stream", random[:32<<10], 9<<20 + 128<<10, MakeTag(LargeData, Data, true), true},
+		{"32 KiB elsewhere", random[:32<<10], 5 << 20, MakeTag(LargeData, Data, false), false},
+		{"inodes", random[:4096], 1<<20 + 8192, MakeTag(MetadataOnly, InodeTable, false), false},
+		{"beyond the map", random, 2 << 30, MakeTag(LargeData, Unknown, false), true},
+		{"nothing", nil, 7, MakeTag(ZeroBlock, Data, false), false},
 	} {
-		if got := tagger.Tag(c.p, c.off); got != c.want {
-			t.Errorf("%s: tag is %v, want %v", c.name, got, c.want)
+		if got := tagger.Tag(c.p, c.off); got&0xff != c.want || got.Bulk() != c.bulk {
+			t.Errorf("%s: tag is %v, want %v; bulk is %v", c.name, got, c.want, got.Bulk())
 		}
 	}
-	if got := tagger.TagZero(1<<20, 1<<30); got != MakeTag(ZeroBlock, InodeTable, false) {
+	if got := tagger.TagZero(1<<20, 1<<30); got != MakeTag(ZeroBlock, InodeTable, false) || got.Estimate(1<<30) != 0 {
 		t.Errorf("a discard is %v", got)
 	}
 }
 
-// TestTagWhileLearning tags writes while the map is replaced, for the race detector.
+// The same writes are tagged by their recent outcomes, even in areas that have no history.
+func TestTaggerCalibratesItself(t *testing.T) {
+	tagger, page, off := NewTagger(), randomBytes(8192), int64(0)
+	for _, c := range []Outcome{{Class: SmallData, Sent: 100}, {Class: LargeData, Sent: 8000}} {
+		for range 6 {
+			off += 1 << 36
+			c.Off, c.Len, c.Tag = off, 8192, tagger.Tag(page, off)
+			tagger.Learn(slices.Values([]Outcome{c}))
+		}
+		if got := float32(c.Tag.Estimate(8192)); c.Tag.Class() != c.Class || got < 0.9*c.Sent || got > 1.1*c.Sent {
+			t.Errorf("the tag is %v with %v bytes, want %v with %v", c.Tag, got, c.Class, c.Sent)
+		}
+	}
+	for _, n := range []int{1, 7, 8, 9, 511, 4096} {
+		if allocations := testing.AllocsPerRun(10, func() { tagger.Tag(page[:n], off-3) }); allocations != 0 {
+			t.Errorf("tagging %d bytes allocates %v times", n, allocations)
+		}
+	}
+}
+
+// TestTagWhileLearning tags writes while the map and the history are replaced, for the race detector.
 func TestTagWhileLearning(t *testing.T) {
 	tagger := NewTagger()
 	p := make([]byte, 4096)
@@ -83,7 +101,7 @@ func TestTagWhileLearning(t *testing.T) {
 	for i := range 4 {
 		wg.Go(func() {
 			for k := range int64(500) {
-				tagger.Tag(p, k<<12+int64(i))
+				tagger.Learn(slices.Values([]Outcome{{Off: k << 12, Len: 4096, Tag: tagger.Tag(p, k<<12+int64(i))}}))
 				tagger.SetMap((&builder{size: 1 << 20}).build("x"))
 			}
 		})
@@ -104,6 +122,12 @@ func TestNames(t *testing.T) {
 	}
 }
 
+func processorNanos() int64 {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // the arguments are valid
+	return u.Utime.Nano() + u.Stime.Nano()
+}
+
 func BenchmarkTag(b *testing.B) {
 	bld := &builder{size: 1 << 40}
 	for i := range int64(8192) {
@@ -111,10 +135,13 @@ func BenchmarkTag(b *testing.B) {
 	}
 	tagger := NewTagger()
 	tagger.SetMap(bld.build("x"))
-	for name, p := range map[string][]byte{"zero 4K": make([]byte, 4096), "data 4K": {4095: 0, 0: 1}, "data 64K": {65535: 0, 9: 1}} {
+	for name, p := range map[string][]byte{"zero 4K": make([]byte, 4096), "data 4K": randomBytes(4096), "data 64K": randomBytes(64 << 10)} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(p)))
 			b.ReportAllocs()
+			tagger.Learn(slices.Values([]Outcome{{Off: 1 << 20, Len: 1 << 30, Tag: tagger.Tag(p, 1<<20), Class: SmallData}}))
+			before := processorNanos()
+			defer func() { b.ReportMetric(float64(processorNanos()-before)/float64(b.N), "cpu-ns/op") }()
 			for i := int64(0); b.Loop(); i++ {
 				tagger.Tag(p, i*7919<<12&(1<<40-1))
 			}

@@ -101,6 +101,14 @@ func (e *Epoch) hostBytes() int64 {
 	return n
 }
 
+// ExpectedBytes returns the epoch's part of Pending.Expected.
+func (e *Epoch) ExpectedBytes() int64 {
+	if e.layer == nil {
+		return 0
+	}
+	return e.layer.expected()
+}
+
 // take waits for the epoch that Next returns.
 func (o *outbox) take(ctx context.Context) (*Epoch, error) {
 	e, err := o.await(ctx)

@@ -201,7 +201,7 @@ func (v *Volume) uncommitted(off, n int64) ([]Extent, ident.Point, error) {
 	return out, committed, nil
 }
 
-var unknownTag = uint8(classify.MakeTag(classify.LargeData, classify.Unknown, false))
+var unknownTag = uint32(classify.MakeTag(classify.LargeData, classify.Unknown, false))
 
 // destagedSince returns the blocks that were destaged after a committed point, because the log ran full or replication was off.
 func (v *Volume) destagedSince(committed ident.Seq, within target.Range) (*extent.Active, error) {

@@ -100,8 +100,7 @@ func (c *pieceChooser) within(off, end int64) error {
 		if err != nil {
 			return err
 		}
-		tag := uint8(classify.MakeTag(classify.LargeData, classify.Unknown, false))
-		c.list.Add(from, n, tag)
+		c.list.Add(from, n, unknownTag)
 		c.next.Done(from)
 		c.taken, c.left = c.taken+n, c.left-n
 		off = from + unit

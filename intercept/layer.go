@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/wal"
@@ -42,6 +43,31 @@ type layerVolume struct {
 	active    atomic.Pointer[extent.Active]
 	sealed    atomic.Pointer[extent.Sealed]
 	hostBytes atomic.Int64
+	expected  atomic.Int64 // pack bytes that the tags predict; includes overwritten data until the map is sealed
+}
+
+// seal sets the sorted map of v, and returns its bytes of bulk data.
+func (v *layerVolume) seal(m *extent.Sealed) (large int64) {
+	var expected int64
+	for e := range m.All() {
+		expected += classify.Tag(e.Tag).Estimate(int64(e.Len))
+		if isLarge(e) {
+			large += int64(e.Len)
+		}
+	}
+	v.expected.Store(expected)
+	v.sealed.Store(m)
+	return large
+}
+
+// expected returns the pack bytes that the tags of the layer's writes predict.
+func (l *layer) expected() (n int64) {
+	for _, v := range *l.volumes.Load() {
+		if v != nil {
+			n += v.expected.Load()
+		}
+	}
+	return n
 }
 
 func newLayer(first ident.Seq, start wal.Pos, before *table) *layer {
@@ -93,9 +119,8 @@ func (v *layerVolume) get() extent.Map {
 func (l *layer) finish() {
 	for _, v := range *l.volumes.Load() {
 		if v != nil {
-			v.sealed.Store(v.active.Load().Seal())
+			l.large += v.seal(v.active.Load().Seal())
 			v.active.Store(nil)
-			l.large += largeBytes(v.sealed.Load())
 		}
 	}
 	l.complete.Store(true)
@@ -134,8 +159,7 @@ func mergeLayers(run []*layer) *layer {
 			}
 		}
 		v := new(layerVolume)
-		v.sealed.Store(merged)
-		m.large += largeBytes(merged)
+		m.large += v.seal(merged)
 		v.hostBytes.Store(host)
 		list[number] = v
 	}

@@ -99,7 +99,7 @@ func (m *merger) oldestPair() []*layer {
 
 // Merging queued epochs avoids sending data that has been overwritten. Large writes are seldom overwritten, however, and a
 // burst of them in a single epoch would reach the provider's store and the standby disks only after its last byte. Writes
-// tagged as LargeData are therefore sent in epochs of bounded size, so that the provider ingests one epoch while the next is
+// tagged as bulk data are therefore sent in epochs of bounded size, so that the provider ingests one epoch while the next is
 // packaged.
 const (
 	bulkPerCore = 48 << 20 // epoch bytes per core: enough pieces that few workers wait for the last one
@@ -109,18 +109,8 @@ const (
 
 func bulkBytesDefault() int64 { return bulkPerCore * int64(min(max(runtime.NumCPU(), 2), 16)) }
 
-// largeBytes returns the number of bytes of m that came from large writes.
-func largeBytes(m *extent.Sealed) (n int64) {
-	for e := range m.All() {
-		if isLarge(e) {
-			n += int64(e.Len)
-		}
-	}
-	return n
-}
-
 func isLarge(e extent.Entry) bool {
-	return !e.Zero() && classify.Tag(e.Tag).Class() == classify.LargeData
+	return !e.Zero() && classify.Tag(e.Tag).Bulk()
 }
 
 // bulkOf returns the shortest prefix of run that has enough large data for an epoch of its own, or all of run.

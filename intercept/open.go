@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/durable"
-	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/wal"
 )
@@ -219,13 +219,14 @@ type replay struct {
 	layers []*layer
 	since  wal.Usage                 // log usage of the last layer
 	bases  map[uint32]ident.VolumeID // IDs of all volumes that appear in any table
+	tagger *classify.Tagger          // restores the expected sizes, which the log does not store
 
 	damaged []wal.Record // writes whose payload may be damaged, without that payload
 }
 
 // newReplay begins with the state of the checkpoint.
 func newReplay(s *checkpoint.State) *replay {
-	r := &replay{table: &table{next: s.NextNumber, volumes: s.Volumes}, bases: make(map[uint32]ident.VolumeID)}
+	r := &replay{table: &table{next: s.NextNumber, volumes: s.Volumes}, bases: make(map[uint32]ident.VolumeID), tagger: classify.NewTagger()}
 	r.layers = []*layer{newLayer(s.Start.Seq, s.Start.Pos, r.table)}
 	for i := range s.Shadows {
 		for _, v := range s.Shadows[i].Volumes {
@@ -247,9 +248,7 @@ func (r *replay) record(rec *wal.Record) error {
 	r.since.Bytes += wal.RecordBytes(int64(len(rec.Payload)))
 	switch rec.Kind {
 	case wal.KindWrite, wal.KindZero:
-		v := l.writable(rec.Volume)
-		v.active.Load().Insert(extent.Entry{Pos: rec.Pos, Payload: uint32(len(rec.Payload)), Tag: rec.Tag}, rec.Off, rec.Len)
-		v.hostBytes.Add(rec.Len)
+		insert(l, rec.Volume, []wal.Record{*rec}, []classify.Tag{r.tagger.Retag(classify.Tag(rec.Tag), rec.Payload, rec.Off)})
 		if rec.Damaged {
 			r.damaged = append(r.damaged, wal.Record{Volume: rec.Volume, Off: rec.Off, Len: rec.Len})
 		}

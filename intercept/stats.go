@@ -66,6 +66,7 @@ func (v *Volume) Stats() Stats {
 type Pending struct {
 	Epochs       int       // sealed epochs that are not known to be committed
 	Bytes        int64     // bytes that hosts wrote in those epochs
+	Expected     int64     // pack bytes that the tags predict for those epochs and the unsealed one
 	OldestSealed time.Time // when the oldest of them was sealed; zero if there is none
 	OldestWrite  time.Time // arrival of the oldest sealed, uncommitted write, even if destaged; zero if there is none
 	LogUsed      int64     // bytes
@@ -103,6 +104,9 @@ func (g *Group) Pending() Pending {
 	}
 	p.OldestActive = cmp.Or(g.stacks.topLocked().began, p.OldestActive)
 	for _, l := range layers {
+		if l.end == 0 || l.end > committed {
+			p.Expected += l.expected()
+		}
 		if l.end == 0 || l.end <= committed {
 			continue
 		}

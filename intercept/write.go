@@ -27,6 +27,7 @@ type writer struct {
 	batch wal.Batch
 	one   [1]target.WriteOp
 	ops   []*target.WriteOp // the op of each record of the batch
+	tags  []classify.Tag    // the tag of each record, of which the log stores only a part
 	bytes int64             // size of the batch
 	turn  *turn             // the calling frontend's turn; nil if the call takes its own
 	fua   bool              // the whole call must reach stable storage
@@ -49,7 +50,7 @@ func (v *Volume) newWriter(p *turn) *writer {
 func (w *writer) reset() {
 	clear(w.batch.Records)
 	clear(w.ops)
-	w.batch.Records, w.ops, w.bytes = w.batch.Records[:0], w.ops[:0], 0
+	w.batch.Records, w.ops, w.tags, w.bytes = w.batch.Records[:0], w.ops[:0], w.tags[:0], 0
 }
 
 // done clears w's references and returns it to the pool.
@@ -110,21 +111,21 @@ func (w *writer) add(v *Volume, op *target.WriteOp) {
 		if tag.Class() == classify.ZeroBlock && n >= zeroRecordMin && leaf.IsZero(data) {
 			rec.Kind, rec.Payload = wal.KindZero, nil
 		}
-		rec.Tag = uint8(tag)
 		v.stats.wrote(tag, n)
-		w.append(v, rec, op, op.FUA)
+		w.append(v, rec, tag, op, op.FUA)
 		at += n
 	}
 }
 
 // append puts rec, which belongs to op, into the batch.
-func (w *writer) append(v *Volume, rec wal.Record, op *target.WriteOp, fua bool) {
+func (w *writer) append(v *Volume, rec wal.Record, tag classify.Tag, op *target.WriteOp, fua bool) {
 	room := wal.RecordBytes(int64(len(rec.Payload)))
 	if len(w.ops) >= batchRecords || w.bytes+room > v.group.batchMax {
 		w.submit(v, true)
 	}
+	rec.Tag = uint8(tag)
 	w.batch.Records = append(w.batch.Records, rec)
-	w.ops = append(w.ops, op)
+	w.ops, w.tags = append(w.ops, op), append(w.tags, tag)
 	w.bytes += room
 	w.fua = w.fua || fua
 }
@@ -154,7 +155,7 @@ func (w *writer) log(v *Volume) error {
 	}
 	err := g.log.Write(b)
 	if err == nil {
-		insert(b.Context.(*layer), v.number, b.Records)
+		insert(b.Context.(*layer), v.number, b.Records, w.tags)
 	}
 	g.activity.note()
 	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {
@@ -179,16 +180,17 @@ func (w *writer) await(v *Volume) error {
 }
 
 // insert adds the records of one volume to l, which makes them visible to readers.
-func insert(l *layer, number uint32, recs []wal.Record) {
+func insert(l *layer, number uint32, recs []wal.Record, tags []classify.Tag) {
 	v := l.writable(number)
 	m := v.active.Load()
-	var host int64
+	var host, expected int64
 	for i := range recs {
 		r := &recs[i]
-		m.Insert(extent.Entry{Pos: r.Pos, Payload: uint32(len(r.Payload)), Tag: r.Tag}, r.Off, r.Len)
-		host += r.Len
+		m.Insert(extent.Entry{Pos: r.Pos, Payload: uint32(len(r.Payload)), Tag: uint32(tags[i])}, r.Off, r.Len)
+		host, expected = host+r.Len, expected+tags[i].Estimate(r.Len)
 	}
 	v.hostBytes.Add(host)
+	v.expected.Add(expected)
 }
 
 // zero logs that [off, off+n) reads as zeroes.
@@ -199,8 +201,7 @@ func (v *Volume) zero(p *turn, off, n int64, flags wal.Flags, fua bool) error {
 	w := v.newWriter(p)
 	defer w.done(v)
 	tag := v.tagger.TagZero(off, n)
-	w.append(v, wal.Record{Kind: wal.KindZero, Flags: flags, Tag: uint8(tag), Volume: v.number, Off: off, Len: n},
-		&w.one[0], fua)
+	w.append(v, wal.Record{Kind: wal.KindZero, Flags: flags, Volume: v.number, Off: off, Len: n}, tag, &w.one[0], fua)
 	w.batch.Frees = true
 	w.submit(v, false)
 	w.batch.Frees = false

@@ -17,13 +17,14 @@ import (
 // packager turns a sealed epoch into packs and the commit that lists them. It keeps the state that outlives an epoch: the
 // encoder's index of earlier content and each volume's file-system map. It is used by one goroutine.
 type packager struct {
-	encoder  *codec.Encoder
-	maps     map[ident.VolumeID]*classify.Map
-	ages     map[ident.VolumeID]int              // epochs since the map was read
-	learn    func(ident.VolumeID, *classify.Map) // passes a new map to the write path's tagger
-	settings *liveSettings
-	dedup    *epochDedup // for the current epoch; nil: no deduplication
-	resync   bool        // the epoch becomes a resync commit
+	encoder   *codec.Encoder
+	maps      map[ident.VolumeID]*classify.Map
+	ages      map[ident.VolumeID]int                     // epochs since the map was read
+	learn     func(ident.VolumeID, *classify.Map)        // passes a new map to the write path's tagger
+	calibrate func(*codec.Encoder, []codec.VolumeChange) // passes the results of an epoch to the taggers
+	settings  *liveSettings
+	dedup     *epochDedup // for the current epoch; nil: no deduplication
+	resync    bool        // the epoch becomes a resync commit
 
 	encodings map[ident.VolumeID]codec.EncodingCounts // statistics of the last packaged epoch
 	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
@@ -51,6 +52,7 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	if err != nil {
 		return nil, fmt.Errorf("packaging the epoch that ends at %d: %w", e.End(), err)
 	}
+	p.calibrate(p.encoder, changes)
 	c := &chain.Commit{
 		Group: group, Timeline: timeline, Previous: previous,
 		First: e.First(), End: e.End(), Time: e.SealedAt().UnixNano(), Name: e.Name(),

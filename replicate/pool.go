@@ -29,6 +29,7 @@ type Pool struct {
 	buffers *fair.Queue // one slot is the memory for one piece
 	workers *fair.Queue // one slot is one CPU
 	link    *fair.Queue // one slot is one pack in flight
+	sockets fair.Link   // orders the bytes of those packs
 	width   int         // maximum number of concurrent pieces of one group
 	indexes *indexBudget
 	running atomic.Int64 // number of running shippers
@@ -43,12 +44,12 @@ type Pool struct {
 func NewPool(opt PoolOptions) *Pool {
 	memory := max(cmp.Or(opt.MemoryBytes, codec.DefaultMemory()), poolBytesMin)
 	// One group can keep all workers busy while one of its pieces waits for the link, and still leave the memory for one
-	// piece to the other groups.
+	// piece to the other groups. While bulk data holds all buffers, important work gets one piece beyond the budget.
 	pieces := min(Workers()+2, int(memory/4*3/codec.PieceMemory))
 	return &Pool{
-		buffers: fair.NewQueue(pieces, 4*Workers()),
-		workers: fair.NewQueue(Workers(), 1),
-		link:    fair.NewQueue(putsInFlight, putsInFlight),
+		buffers: fair.NewQueue(pieces, 4*Workers(), 1),
+		workers: fair.NewQueue(Workers(), 1, 1),
+		link:    fair.NewQueue(putsInFlight, putsInFlight, putsInFlight),
 		width:   pieces - 1,
 		indexes: newIndexBudget(memory-int64(pieces)*codec.PieceMemory, time.Now),
 	}

@@ -46,7 +46,7 @@ func newShare(opt Options, m *stages.Meter) *share {
 // SetWeight changes Options.Weight. Safe for concurrent use.
 func (s *Shipper) SetWeight(weight int) {
 	weight = cmp.Or(weight, weightDefault)
-	for _, f := range []*fair.Share{s.share.buffers, s.share.workers, s.share.link} {
+	for _, f := range s.share.all() {
 		f.SetWeight(weight)
 	}
 	s.indexer.memory.setWeight(weight)

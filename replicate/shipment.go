@@ -138,6 +138,7 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint64, volumes []intercept.EpochVolume, previous ident.Point,
 	states map[ident.VolumeID]leaf.State) {
 	group := s.opt.Group
+	s.share.setImportant(s.important(volumes))
 	p.encoder.SetPace(h.effort.pace, h.effort.burstBytes)
 	p.encoder.WriteUpTo(s.format)
 	p.encoder.AllowBulk(h.effort.bulk)
@@ -147,7 +148,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	volumes = s.withFallbacks(k.out.ctx, volumes, previous)
 	k.out.resuming, h.packing, h.accept = s.resuming, k, p.encoder.Accept
 	s.stages.Enter(stages.Packaging)
-	s.stages.Begin(hostBytes(h.epoch), s.opt.Carried)
+	s.stages.Begin(hostBytes(h.epoch), h.epoch.ExpectedBytes(), s.opt.Carried)
 	put := func(made pack.Pack) error {
 		s.stages.PackFinished(int64(made.Size), p.encoder.Progress())
 		return k.out.put(made)

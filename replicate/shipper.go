@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/codec"
@@ -70,6 +72,8 @@ type Shipper struct {
 	requeue  requeueRequest
 	began    time.Time
 
+	important func([]intercept.EpochVolume) bool // a benchmark replaces it
+
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
 	// Invariant: while current is not nil, Run holds indexer.encoderLock.
 	current     *shipment
@@ -105,7 +109,7 @@ func NewShipper(opt Options) *Shipper {
 	if opt.Codec.WarmBytes == 0 {
 		opt.Codec.WarmBytes = -1 // the indexer fills the index in the background, so packaging never waits for that
 	}
-	s := &Shipper{opt: opt, pacer: pacer{least: burstMin},
+	s := &Shipper{opt: opt, pacer: pacer{least: burstMin}, important: important,
 		settings: &liveSettings{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), resuming: true}
 	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {
@@ -115,11 +119,12 @@ func NewShipper(opt Options) *Shipper {
 	s.resync.provider, _ = opt.Provider.(Resyncer)
 	s.opt.Codec.Crew = s.share
 	s.packager = &packager{
-		encoder:  codec.NewEncoder(s.opt.Codec),
-		maps:     make(map[ident.VolumeID]*classify.Map),
-		ages:     make(map[ident.VolumeID]int),
-		learn:    s.publishMap,
-		settings: s.settings,
+		encoder:   codec.NewEncoder(s.opt.Codec),
+		maps:      make(map[ident.VolumeID]*classify.Map),
+		ages:      make(map[ident.VolumeID]int),
+		calibrate: s.calibrate,
+		learn:     s.publishMap,
+		settings:  s.settings,
 	}
 	s.indexer = newIndexer(opt.Group, s.packager.encoder, opt.Pool.indexes.claim(), opt.Logger)
 	s.SetWeight(opt.Weight)
@@ -133,6 +138,22 @@ func (s *Shipper) publishMap(id ident.VolumeID, m *classify.Map) {
 	for _, v := range s.opt.Group.Volumes() {
 		if v.ID() == id {
 			v.Tagger().SetMap(m)
+		}
+	}
+}
+
+// calibrate passes the results of packaging an epoch, and the settings in force, to the write path's taggers.
+func (s *Shipper) calibrate(encoder *codec.Encoder, changes []codec.VolumeChange) {
+	volumes := s.opt.Group.Volumes()
+	for i := range changes {
+		c := &changes[i]
+		if len(c.Extents) == 0 || c.Whole {
+			continue
+		}
+		if k := slices.IndexFunc(volumes, func(v *intercept.Volume) bool { return v.ID() == c.Volume }); k >= 0 {
+			tagger := volumes[k].Tagger()
+			tagger.SetModel(cmp.Or(s.opt.Codec.Model, engine.Shipped()), *cmp.Or(c.Sensitivity, &s.opt.Codec.Sensitivity))
+			tagger.Learn(encoder.Outcomes(c))
 		}
 	}
 }

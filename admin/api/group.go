@@ -117,10 +117,11 @@ type Point struct {
 
 // Pending counts the data on the gateway that is not committed yet.
 type Pending struct {
-	Epochs       int       `json:"epochs" doc:"sealed and not committed"`
-	Bytes        int64     `json:"bytes"`
-	ActiveBytes  int64     `json:"active_bytes" doc:"written and not sealed"`
-	OldestSealed time.Time `json:"oldest_sealed,omitzero"`
+	Epochs        int       `json:"epochs" doc:"sealed and not committed"`
+	Bytes         int64     `json:"bytes"`
+	ActiveBytes   int64     `json:"active_bytes" doc:"written and not sealed"`
+	ExpectedBytes int64     `json:"expected_bytes,omitempty" doc:"estimate of the bytes that must be sent for the sealed and the unsealed writes"`
+	OldestSealed  time.Time `json:"oldest_sealed,omitzero"`
 }
 
 // Rates show whether a lagging group is catching up. It is, while hosts write more slowly than data is committed.

@@ -21,6 +21,7 @@ type Lag struct {
 	HostBytes      int64      `json:"host_bytes" doc:"bytes that hosts wrote in these epochs"`
 	PackBytes      int64      `json:"pack_bytes" doc:"bytes that were sent for these epochs"`
 	WaitingBytes   int64      `json:"waiting_bytes" doc:"bytes that hosts wrote and that are not committed yet"`
+	ExpectedBytes  int64      `json:"expected_bytes,omitempty" doc:"estimate of the bytes that must be sent for waiting_bytes"`
 	Overflow       bool       `json:"overflow,omitempty" doc:"the write log has overflowed, so the backlog is larger than waiting_bytes"`
 	DirtyingBytes  float64    `json:"dirtying_bytes_per_second" doc:"recent rate of the hosts' writes"`
 	DrainingBytes  float64    `json:"draining_bytes_per_second" doc:"recent rate at which the hosts' writes were committed"`

@@ -113,6 +113,7 @@ type MigrationStep struct {
 
 // MigrationLag is how far the destination lags.
 type MigrationLag struct {
-	Seconds float64 `json:"lag_seconds"`
-	Bytes   int64   `json:"bytes" doc:"bytes in the write log that are not committed"`
+	Seconds       float64 `json:"lag_seconds"`
+	Bytes         int64   `json:"bytes" doc:"bytes in the write log that are not committed"`
+	ExpectedBytes int64   `json:"expected_bytes,omitempty" doc:"estimate of the bytes that must be sent for them"`
 }

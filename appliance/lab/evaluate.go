@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/weirstor/weir/appliance/lab/tagging"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/replicate/codec"
 )
@@ -33,6 +34,8 @@ type Evaluation struct {
 	order  []string
 	Seeds  int `json:"seeds"`
 	Rounds int `json:"rounds"`
+
+	Tags *tagging.Evaluation `json:"tags,omitempty"`
 }
 
 // Evaluate evaluates m on generated volumes whose seeds differ from those that Generated uses for training.
@@ -133,6 +136,12 @@ func (e *Evaluation) CheapestRule(wire int64) (best Row, ok bool) {
 
 // Print writes the evaluation as a table.
 func (e *Evaluation) Print(out io.Writer) error {
+	if e.Tags != nil {
+		if err := e.Tags.Print(out); err != nil || len(e.Rows) == 0 {
+			return err
+		}
+		fmt.Fprintln(out)
+	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "model: %s\n\nDECIDES\tWIRE, KiB\tOVER ORACLE\tWITHOUT RAW\tCPU\tOF ORACLE'S\tMB/s\n", e.Model)
 	for _, r := range e.Rows {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/lab/tagging"
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/replicate/codec"
 )
@@ -57,19 +58,30 @@ func Generated(ctx context.Context, seeds, rounds int, report func(done, total i
 // TrainOptions select the data for training and evaluation.
 type TrainOptions struct {
 	Traces        []string // trace files; if empty, workloads are generated
+	Writes        string   // directory of recordings on which the tags are trained; if empty, the built-in trees are kept
+	JudgeWrites   string   // directory of recordings on which the tags are evaluated; may be empty
 	Seeds, Rounds int      // of generated workloads
 	JudgeSeeds    int      // number of evaluation volumes; 0: no evaluation
 	Report        func(api.Progress)
 }
 
 // Train trains a model and evaluates it. If judged is not empty, Train skips the training and loads that model file, or
-// the built-in model for "shipped".
+// the built-in model for "shipped". The trees for tags are still trained if o.Writes is set.
 func Train(ctx context.Context, o TrainOptions, judged string) (*engine.Model, *Evaluation, error) {
 	m, err := o.model(ctx, judged)
-	if err != nil || o.JudgeSeeds == 0 {
+	if err == nil && o.Writes != "" {
+		m, err = tagging.Train(ctx, m, o.Writes)
+	}
+	if err != nil || o.JudgeSeeds == 0 && o.JudgeWrites == "" {
 		return m, nil, err
 	}
-	e, err := Evaluate(ctx, m, o.JudgeSeeds, 1, o.reporter("judging"))
+	e := &Evaluation{Model: m.Name}
+	if o.JudgeSeeds != 0 {
+		e, err = Evaluate(ctx, m, o.JudgeSeeds, 1, o.reporter("judging"))
+	}
+	if err == nil && o.JudgeWrites != "" {
+		e.Tags, err = tagging.Evaluate(ctx, m, o.JudgeWrites)
+	}
 	return m, e, err
 }
 

@@ -1,6 +1,8 @@
-// Package engine decides how much effort packaging spends on making data smaller.
+// Package engine predicts the class and the size of writes, and decides how much effort packaging spends on making data smaller.
 //
-// It answers two questions. Search selects where to look for copies of a changed run, ranging from the same address only
+// Class and Size are asked for each write, and TrainWrites trains them.
+//
+// Packaging asks two questions. Search selects where to look for copies of a changed run, ranging from the same address only
 // to the inside of deflate streams. Squeeze selects the compressor for a column of a frame. Each question has one small
 // decision tree per Sensitivity, which works on a few features of the data. Together the trees form a Model. The default
 // Model is embedded in the binary, and another can be loaded from a file.

@@ -107,7 +107,8 @@ func TestShipped(t *testing.T) {
 
 func TestQuestions(t *testing.T) {
 	if len(SearchQuestion.Features) != NumRunFeatures || len(SearchQuestion.Answers) != int(NumSearch) ||
-		len(SqueezeQuestion.Features) != NumColumnFeatures || len(SqueezeQuestion.Answers) != int(NumSqueeze) {
+		len(SqueezeQuestion.Features) != NumColumnFeatures || len(SqueezeQuestion.Answers) != int(NumSqueeze) ||
+		len(ClassQuestion.Features) != NumWriteFeatures || len(SizeQuestion.Answers) != len(sizeRatios) {
 		t.Error("a feature or an answer has no name")
 	}
 }
@@ -171,5 +172,34 @@ func BenchmarkSearch(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		m.Search(Balanced, x)
+	}
+}
+
+// A model file of an earlier release has no trees for tags, and gets the embedded ones.
+func TestModelWithoutTags(t *testing.T) {
+	var f modelFile
+	if err := json.Unmarshal(shipped, &f); err != nil {
+		t.Fatal(err)
+	}
+	delete(f.Trees, ClassQuestion.Name)
+	delete(f.Trees, SizeQuestion.Name)
+	b, err := json.Marshal(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if m, err := Parse(b); err != nil || m.class != Shipped().class || m.size != Shipped().size {
+		t.Errorf("the model lacks the embedded trees: %v", err)
+	}
+}
+
+// The sensitivity decides the class of writes that may or may not be LargeData.
+func TestSensitivityDecidesDoubtfulWrites(t *testing.T) {
+	for large, want := range map[float64][NumSensitivities]bool{0.4: {Fast: true}, 0.6: {Fast: true, Balanced: true}} {
+		m := Shipped().TrainWrites([]WriteSample{{Classes: [...]float64{2: 1 - large, largeData: large}, Sent: 0.25}})
+		for s := range NumSensitivities {
+			if class, size := m.Class(s, &Write{}), m.Size(s, &Write{}); (class == largeData) != want[s] || size != 0.25 {
+				t.Errorf("%v, with a fraction of %v of LargeData: class %d, size %v", s, large, class, size)
+			}
+		}
 	}
 }

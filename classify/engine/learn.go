@@ -55,13 +55,13 @@ const (
 	learnGain  = 0.0004 // fraction of the total price that a split must save
 )
 
-// epochs lists the epoch sizes (log2 of bytes) that vary uses for copies of a sample. The copies are valid because the
+// epochs lists the epoch sizes (log2 of bytes) that augment uses for copies of a sample. The copies are valid because the
 // epoch size does not change the cost of an answer, only the weight of its CPU time.
 var epochs = []float32{16, 18, 20, 22, 24, 26, 28, 30}
 
-// Train trains a model from samples of both questions. The same samples in the same order give the same model.
+// Train trains the trees for packaging. The same samples in the same order give the same model.
 func Train(name string, runs, columns []Sample) *Model {
-	m := &Model{Name: name}
+	m := newModel(name)
 	runs, columns = augment(runs, RunEpoch, RunLength), augment(columns, ColumnDone, ColumnLength)
 	for s := range NumSensitivities {
 		m.search[s] = learn(s, &SearchQuestion, runs, RunEpoch, &searchSpare)
@@ -97,17 +97,24 @@ func learn(s Sensitivity, q *Question, samples []Sample, epoch int, more *halfEf
 		return constant(len(q.Answers) / 2)
 	}
 	l := &learner{q: q, samples: samples}
-	list := make([]int, len(samples))
-	for i, x := range samples {
-		list[i] = i
+	for _, x := range samples {
 		p := make([]float64, len(q.Answers))
 		for k, o := range x.Outcomes {
 			p[k] = s.price(o, math.Exp2(float64(x.Features[epoch])), more)
 		}
 		l.prices = append(l.prices, p)
 	}
+	return l.tree(learnGain)
+}
+
+// tree grows the whole tree. Each split must save the fraction gain of the total price.
+func (l *learner) tree(gain float64) *Tree {
+	list := make([]int, len(l.samples))
+	for i := range list {
+		list[i] = i
+	}
 	_, all := l.best(list)
-	l.least = all * learnGain
+	l.least = all * gain
 	l.grow(list, 0)
 	return &Tree{nodes: l.nodes}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/target/textfile"
 )
 
-// ModelVersion is the version of the model file. It changes whenever the features or answers change. Versions from
+// ModelVersion is the version of the model file. It changes when a question's features or answers change. Versions from
 // oldestModel on can be read, because no feature or answer has been removed.
 const ModelVersion = 2
 
@@ -26,6 +26,13 @@ type Model struct {
 	Name   string // describes the training data, for display
 	search [NumSensitivities]*Tree
 	column [NumSensitivities]*Tree
+	class  [NumSensitivities]*Tree
+	size   [NumSensitivities]*Tree
+}
+
+// newModel returns a model that tags writes like the embedded one, and has no trees for packaging yet.
+func newModel(name string) *Model {
+	return &Model{Name: name, class: Shipped().class, size: Shipped().size}
 }
 
 //go:embed model.json
@@ -33,7 +40,7 @@ var shipped []byte
 
 // Shipped returns the embedded model.
 var Shipped = sync.OnceValue(func() *Model {
-	m, err := Parse(shipped)
+	m, err := parse(shipped, &Model{})
 	if err != nil {
 		panic(fmt.Sprintf("engine: shipped model: %v", err)) // a test checks that the embedded model parses
 	}
@@ -42,7 +49,7 @@ var Shipped = sync.OnceValue(func() *Model {
 
 // Fixed returns a model that always answers a and b, regardless of the features.
 func Fixed(a Search, b Squeeze) *Model {
-	m := &Model{Name: fmt.Sprintf("always %v, %v", a, b)}
+	m := newModel(fmt.Sprintf("always %v, %v", a, b))
 	for s := range NumSensitivities {
 		m.search[s], m.column[s] = constant(int(a)), constant(int(b))
 	}
@@ -62,8 +69,13 @@ func (m *Model) ExplainSearch(s Sensitivity, x *Run) []string {
 
 // trees returns the trees for question q.
 func (m *Model) trees(q *Question) *[NumSensitivities]*Tree {
-	if q == &SearchQuestion {
+	switch q {
+	case &SearchQuestion:
 		return &m.search
+	case &ClassQuestion:
+		return &m.class
+	case &SizeQuestion:
+		return &m.size
 	}
 	return &m.column
 }
@@ -107,8 +119,12 @@ func Load(path string) (*Model, error) {
 	return m, nil
 }
 
-// Parse decodes a model file. It rejects names that this build does not know and trees with cycles.
-func Parse(b []byte) (*Model, error) {
+// Parse decodes a model file. It rejects names that this build does not know and trees with cycles. A file without
+// trees for tags gets the embedded ones.
+func Parse(b []byte) (*Model, error) { return parse(b, newModel("")) }
+
+// parse decodes a model file into m. The file may omit the questions for which m has trees.
+func parse(b []byte, m *Model) (*Model, error) {
 	var f modelFile
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
@@ -118,8 +134,11 @@ func Parse(b []byte) (*Model, error) {
 	if f.Format != modelFormat || f.Version < oldestModel || f.Version > ModelVersion {
 		return nil, fmt.Errorf("format %q version %d, this build reads %q versions %d to %d", f.Format, f.Version, modelFormat, oldestModel, ModelVersion)
 	}
-	m := &Model{Name: f.Name}
+	m.Name = f.Name
 	for _, q := range Questions {
+		if f.Trees[q.Name] == nil && m.trees(q)[Balanced] != nil {
+			continue
+		}
 		for s := range NumSensitivities {
 			t, err := toTree(q, f.Trees[q.Name][s.String()])
 			if err != nil {

@@ -88,4 +88,4 @@ var SqueezeQuestion = Question{
 }
 
 // Questions lists all questions.
-var Questions = [...]*Question{&SearchQuestion, &SqueezeQuestion}
+var Questions = [...]*Question{&SearchQuestion, &SqueezeQuestion, &ClassQuestion, &SizeQuestion}

@@ -8,7 +8,7 @@ type Blocks struct {
 }
 
 // Add adds the range [off, off+n) with the given tag.
-func (b *Blocks) Add(off, n int64, tag uint8) {
+func (b *Blocks) Add(off, n int64, tag uint32) {
 	if b.active == nil {
 		b.active = NewActive()
 	}

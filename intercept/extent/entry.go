@@ -10,7 +10,7 @@ type Entry struct {
 	Len     uint32  // bytes; above 0
 	Delta   uint32  // bytes; 0 for zeroes
 	Payload uint32  // length of the record's whole payload; 0 if the range reads as zeroes
-	Tag     uint8
+	Tag     uint32  // a classify.Tag
 }
 
 // LenMax is the maximum length of an entry in bytes. A longer range is split into several entries.

@@ -1,10 +1,6 @@
 package codec
 
-import (
-	"fmt"
-
-	"github.com/weirstor/weir/classify"
-)
+import "fmt"
 
 // An epoch is split into pieces, which are encoded in parallel. A piece copies only from itself and from the previous
 // point, and its boundaries depend only on the epoch. The packs are therefore the same regardless of which worker encodes
@@ -29,7 +25,7 @@ type piece struct {
 	from, to position
 	bytes    int64 // size of its leaf blocks, excluding zero extents
 	zeroes   int64
-	large    int64 // the part of bytes that the write path tagged LargeData
+	large    int64 // the part of bytes that the write path tagged as bulk data
 }
 
 // bulk reports whether most of p came in large writes.
@@ -128,7 +124,7 @@ func (k *cutter) volume(c *VolumeChange, at position) error {
 			case x.Zero && x.Len > 2*blockSize: // a discard of any length encodes to almost nothing
 				k.pieces[len(k.pieces)-1].zeroes += end - at.off
 			default:
-				k.add(at, end, x.Tag.Class())
+				k.add(at, end, x.Tag.Bulk())
 			}
 			at.off = end
 		}
@@ -137,7 +133,7 @@ func (k *cutter) volume(c *VolumeChange, at position) error {
 }
 
 // add adds the leaf blocks from at up to end.
-func (k *cutter) add(at position, end int64, class classify.Class) {
+func (k *cutter) add(at position, end int64, bulk bool) {
 	times := int64(1)
 	if at.pass == passMeta {
 		times = metaTimes
@@ -149,7 +145,8 @@ func (k *cutter) add(at position, end int64, class classify.Class) {
 		}
 		n := min(end-at.off, blockFloor(k.free*times))
 		p := &k.pieces[len(k.pieces)-1]
-		if p.bytes += n; class == classify.LargeData {
+		p.bytes += n
+		if bulk {
 			p.large += n
 		}
 		k.free, at.off = k.free-n/times, at.off+n

@@ -5,4 +5,7 @@
 // clock, which a turn advances by its cost divided by the group's weight. The waiter with the earliest clock goes next.
 // An idle group's clock catches up to the current virtual time, so the group accumulates no credit. No group waits while
 // a slot is free.
+//
+// A group's work is either important or bulk data. In a Queue, important work has a multiple of its weight, and turns of its own,
+// because one turn of bulk data can last minutes on a slow link. A Link then pauses the uploads of bulk data that are in progress.
 package fair

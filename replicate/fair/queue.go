@@ -6,15 +6,17 @@ import (
 	"sync"
 )
 
+// importantGain is the factor by which importance raises the weight of a group.
+const importantGain = 32
+
 // Queue grants a fixed number of concurrent turns. It is safe for concurrent use.
 type Queue struct {
-	turns, spare int
+	turns, spare, reserve int
 
 	mu      sync.Mutex // guards the fields below and all Shares
-	used    int
-	long    int       // turns in use that are not brief
-	now     float64   // virtual time: the latest start of a turn that overtook no waiter
-	waiting []*waiter // in order of arrival
+	held    []*waiter  // the turns in use
+	now     float64    // virtual time: the latest start of a turn that overtook no waiter
+	waiting []*waiter  // in order of arrival
 }
 
 // Share is the claim of one group on a Queue. It needs no closing.
@@ -22,6 +24,8 @@ type Share struct {
 	queue  *Queue
 	weight float64
 	clock  float64 // virtual start time of the next turn
+
+	important bool
 }
 
 type waiter struct {
@@ -29,11 +33,15 @@ type waiter struct {
 	cost    int64
 	brief   bool
 	granted chan struct{}
+
+	favoured bool // the turn was granted as important work
 }
 
 // NewQueue returns a Queue that grants up to turns concurrent turns. It has spare further turns for brief work only, so
-// that brief work never waits for long work to end.
-func NewQueue(turns, spare int) *Queue { return &Queue{turns: turns, spare: spare} }
+// that brief work never waits for long work to end. Important work can always have reserve turns, however many bulk data holds.
+func NewQueue(turns, spare, reserve int) *Queue {
+	return &Queue{turns: turns, spare: spare, reserve: reserve}
+}
 
 // Share returns a new Share with weight 1.
 func (q *Queue) Share() *Share { return &Share{queue: q, weight: 1} }
@@ -52,16 +60,52 @@ func (s *Share) SetWeight(weight int) {
 	s.weight = float64(weight)
 }
 
+// SetImportant sets whether the group's work is important, or bulk data as it is at first.
+func (s *Share) SetImportant(important bool) {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	s.important = important
+}
+
+func (s *Share) rank() (weight float64, important bool) {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	return s.weight, s.important
+}
+
 // Charge adds a cost that was not yet known when the turn was taken.
 func (s *Share) Charge(cost int64) {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	s.clock += float64(cost) / s.weight
+	s.chargeLocked(cost, s.favouredLocked(s.queue.bulkWeightLocked()))
+}
+
+func (s *Share) chargeLocked(cost int64, favoured bool) {
+	weight := s.weight
+	if favoured {
+		weight *= importantGain
+	}
+	s.clock += float64(cost) / weight
+}
+
+// favouredLocked reports whether the group goes before bulk data. Importance takes nothing from a group with a higher weight.
+func (s *Share) favouredLocked(bulkWeight float64) bool { return s.important && s.weight >= bulkWeight }
+
+// bulkWeightLocked returns the highest weight among the groups that hold or await a turn for bulk data, or 0 if there are none.
+func (q *Queue) bulkWeightLocked() (weight float64) {
+	for _, list := range [][]*waiter{q.held, q.waiting} {
+		for _, w := range list {
+			if !w.share.important {
+				weight = max(weight, w.share.weight)
+			}
+		}
+	}
+	return weight
 }
 
 // Take waits for a turn. Calling end finishes the turn, and may be done more than once. The only errors are those of ctx.
 func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), err error) {
-	q, w := s.queue, &waiter{s, cost, brief, make(chan struct{})}
+	q, w := s.queue, &waiter{share: s, cost: cost, brief: brief, granted: make(chan struct{})}
 	q.mu.Lock()
 	s.clock = max(s.clock, q.now)
 	q.waiting = append(q.waiting, w)
@@ -80,40 +124,59 @@ func (s *Share) Take(ctx context.Context, cost int64, brief bool) (end func(), e
 func (q *Queue) leave(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if i := slices.Index(q.waiting, w); i >= 0 {
-		q.waiting = slices.Delete(q.waiting, i, i+1)
-		return
-	}
-	if q.used--; !w.brief {
-		q.long--
-	}
+	same := func(o *waiter) bool { return o == w }
+	q.waiting, q.held = slices.DeleteFunc(q.waiting, same), slices.DeleteFunc(q.held, same)
 	q.grantLocked()
 }
 
 func (q *Queue) grantLocked() {
-	for q.used < q.turns+q.spare {
-		i := q.nextLocked()
-		if i < 0 {
-			return
-		}
+	bulkWeight := q.bulkWeightLocked()
+	for i := q.nextLocked(bulkWeight); i >= 0; i = q.nextLocked(bulkWeight) {
 		w := q.waiting[i]
-		q.waiting = slices.Delete(q.waiting, i, i+1)
+		q.waiting, q.held = slices.Delete(q.waiting, i, i+1), append(q.held, w)
 		if !slices.ContainsFunc(q.waiting, func(o *waiter) bool { return o.share.clock < w.share.clock }) {
 			q.now = max(q.now, w.share.clock)
 		}
-		if q.used++; !w.brief {
-			q.long++
-		}
-		w.share.clock += float64(w.cost) / w.share.weight
+		w.favoured = w.share.favouredLocked(bulkWeight)
+		w.share.chargeLocked(w.cost, w.favoured)
 		close(w.granted)
 	}
 }
 
-// nextLocked returns the index of the waiter to serve next, or -1 if none is eligible.
-func (q *Queue) nextLocked() int {
+// usage counts turns in use.
+type usage struct{ all, long int }
+
+func (u *usage) add(w *waiter) {
+	u.all++
+	if !w.brief {
+		u.long++
+	}
+}
+
+func (q *Queue) fits(w *waiter, u usage) bool {
+	return u.all < q.turns+q.spare && (w.brief || u.long < q.turns)
+}
+
+// nextLocked returns the index of the waiter to serve next, or -1 if none is eligible. The reserve does not count against bulk data,
+// which therefore keeps its turns. It counts against important work, whose groups must queue for their weights to have an effect.
+func (q *Queue) nextLocked(bulkWeight float64) int {
+	var total, unreserved usage
+	reserve := q.reserve
+	for _, w := range q.held {
+		total.add(w)
+		if w.favoured && reserve > 0 {
+			reserve--
+		} else {
+			unreserved.add(w)
+		}
+	}
 	next := -1
 	for i, w := range q.waiting {
-		if (w.brief || q.long < q.turns) && (next < 0 || w.share.clock < q.waiting[next].share.clock) {
+		eligible := q.fits(w, unreserved)
+		if w.share.favouredLocked(bulkWeight) {
+			eligible = reserve > 0 || q.fits(w, total)
+		}
+		if eligible && (next < 0 || w.share.clock < q.waiting[next].share.clock) {
 			next = i
 		}
 	}

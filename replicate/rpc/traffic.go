@@ -22,8 +22,15 @@ type Traffic struct {
 	// Common, if not nil, replaces Limit with a limit that is shared with other Traffics.
 	Common atomic.Pointer[Limit]
 
-	open sync.Map // set of *countedConn
+	scheduler atomic.Pointer[Scheduler]
+	open      sync.Map // set of *countedConn
 }
+
+// Scheduler wraps a new connection to decide when its data is written. socket is the connection below TLS.
+type Scheduler func(conn, socket net.Conn) net.Conn
+
+// SetScheduler sets the Scheduler of future connections. The writes that it makes include the wait for the limit.
+func (t *Traffic) SetScheduler(s Scheduler) { t.scheduler.Store(&s) }
 
 // Queued returns the bytes, over all connections, that were written to the kernel but have not yet reached the peer.
 func (t *Traffic) Queued() int64 {
@@ -57,6 +64,9 @@ func (c counted) ClientHandshake(ctx context.Context, host string, raw net.Conn)
 	out := &countedConn{Conn: conn, traffic: c.traffic, ended: make(chan struct{})}
 	out.raw, _ = raw.(syscall.Conn)
 	c.traffic.open.Store(out, nil)
+	if schedule := c.traffic.scheduler.Load(); schedule != nil {
+		return (*schedule)(out, raw), info, nil
+	}
 	return out, info, nil
 }
 

@@ -40,6 +40,17 @@ type Epoch struct {
 	PackBytes int64         // bytes of packs sent
 }
 
+// linkBytesMin is the size below which an epoch's time on the link consists mostly of round trips.
+const linkBytesMin = 256 << 10
+
+// LinkTime returns the part of the epoch's time that is proportional to its PackBytes. It is 0 for a small epoch.
+func (e *Epoch) LinkTime() time.Duration {
+	if e.PackBytes < linkBytesMin {
+		return 0
+	}
+	return e.Times[Link]
+}
+
 // Totals are sums since the process started. They never decrease, except for Sending, whose time is later moved to other
 // stages.
 type Totals struct {

@@ -12,6 +12,7 @@ const (
 // hours.
 type Progress struct {
 	HostBytes int64         // bytes that hosts wrote in the epoch; 0: no epoch is in progress
+	Expected  int64         // pack bytes that the tags of those writes predict
 	For       time.Duration // time since packaging began
 	Packaged  float64       // fraction of the epoch that has been packaged
 	Made      int64         // pack bytes so far that must be sent
@@ -61,8 +62,8 @@ func (p *progress) at(now time.Time) Progress {
 
 // Begin records that packaging of an epoch starts or restarts. link returns the total bytes that have reached the
 // provider, and may be nil.
-func (m *Meter) Begin(hostBytes int64, link func() int64) {
-	p := progress{Progress: Progress{HostBytes: hostBytes}, link: link}
+func (m *Meter) Begin(hostBytes, expected int64, link func() int64) {
+	p := progress{Progress: Progress{HostBytes: hostBytes, Expected: expected}, link: link}
 	p.began = p.mark(m.now())
 	p.older, p.newer = p.began, p.began
 	m.mu.Lock()

@@ -55,7 +55,7 @@ func TestReference(t *testing.T) {
 
 // The code that the classes job replaces still exists.
 func TestClassUses(t *testing.T) {
-	for _, u := range classUses {
+	for _, u := range append([]classUse{tagsIgnored}, classUses...) {
 		if u.file == "" {
 			continue
 		}

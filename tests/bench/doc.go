@@ -30,6 +30,7 @@
 //	first-sync  an image of -image-mib through gateway and node to a standby disk, beside zstd and a plain copy;
 //	            -cell ratios runs only the rows that its table of ratios needs
 //	classes     the same with and without each use of the class of a write
+//	importance  the lag of a database beside eight first copies at 20 Mbit/s, with and without the tags
 //	pair        stable 4 KiB writes in a pair of gateways against a single one, also with a delay on the mirror link (needs root)
 //	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step

@@ -60,7 +60,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -110,6 +110,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureExtents(ctx, o)
 		case "first-sync":
 			table, err = measureFirstSync(ctx, o)
+		case "importance":
+			table, err = measureImportance(ctx, o)
 		case "classes":
 			table, err = measureClasses(ctx, o)
 		case "wire":

@@ -196,6 +196,7 @@ func (g *Group) startShipper() error {
 		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Delivered,
 		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),
 	})
+	g.Home.Traffic.SetScheduler(g.Shipper.Schedule)
 	g.Shipper.SetSensitivity(chosen.Sensitivities())
 	g.closing.Run("shipper", func(ctx context.Context) {
 		if g.Proc.MayReplicate != nil {

@@ -46,7 +46,7 @@ func (s *groupStatus) describeReplication() api.Group {
 	out := api.Group{
 		Name: s.group.Name, ID: s.group.Path.ID().String(), Timeline: s.group.Path.Timeline().String(), Replication: "off",
 		Committed: describe.Point(s.group.Path.Ledger().Committed), Sealed: p.EpochsSealed,
-		Pending: api.Pending{Epochs: p.Epochs, Bytes: p.Bytes, ActiveBytes: p.ActiveBytes, OldestSealed: p.OldestSealed},
+		Pending: api.Pending{Epochs: p.Epochs, Bytes: p.Bytes, ActiveBytes: p.ActiveBytes, ExpectedBytes: p.Expected, OldestSealed: p.OldestSealed},
 		Log:     api.Log{UsedBytes: p.LogUsed, BudgetBytes: p.LogBudget, NoSpace: p.NoSpace, Waiting: !p.FullSince.IsZero()},
 		Rates:   api.Rates{DirtyingBytes: p.Dirtying, DrainingBytes: p.Draining, Overflow: p.Overflow, Throttle: s.group.Path.Throttle(), CatchUp: l.CatchUp},
 		Weight:  s.group.Home.weight(), Health: s.health(), Opened: s.group.Opened,
@@ -138,7 +138,7 @@ func (s *groupStatus) lagFacts(now time.Time) lag.Facts {
 	p := s.pending
 	f := lag.Facts{
 		Now: now, Group: s.group.Name, Interval: s.group.Home.epoch(), Objective: s.group.Home.Objective(),
-		Waiting: p.Bytes + p.ActiveBytes, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
+		Waiting: p.Bytes + p.ActiveBytes, Expected: p.Expected, Overflow: p.Overflow, Dirtying: p.Dirtying, Draining: p.Draining,
 	}
 	f.Lag = s.group.lagAt(now, p)
 	if s.group.Shipper == nil {

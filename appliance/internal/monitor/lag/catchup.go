@@ -17,21 +17,51 @@ func (f *Facts) catchUp() float64 {
 		return never
 	}
 	rate, done := f.replicationRate()
-	left := float64(max(f.Waiting, f.Stages.UnderWay.HostBytes)) - done
+	current := f.Stages.UnderWay.HostBytes
+	queued := max(f.Waiting-current, 0)
+	cost := f.relativeCost(queued, rate)
+	left, dirtying := float64(current)-done+float64(queued)*cost, f.Dirtying*cost
 	switch {
 	case rate <= 0 || left <= 0:
 		return notKnown
-	case rate <= f.Dirtying:
+	case rate <= dirtying:
 		return never
 	}
-	return left / (rate - f.Dirtying)
+	return left / (rate - dirtying)
+}
+
+// relativeCost returns the time that a host byte behind the current epoch will take, as a multiple of its time at the given rate.
+// The time on the link depends on the expected pack bytes. Future writes are assumed to resemble the queued ones.
+func (f *Facts) relativeCost(queued int64, rate float64) float64 {
+	u, last := &f.Stages.UnderWay, &f.Stages.Last
+	expected := f.Expected - u.Expected
+	if queued == 0 || expected <= 0 || rate <= 0 {
+		return 1
+	}
+	var seconds float64
+	switch {
+	case f.sending():
+		seconds = float64(expected) / u.LinkRate
+	case last.LinkTime() > 0:
+		seconds = last.LinkTime().Seconds()*float64(expected)/float64(last.PackBytes) +
+			(last.Times.Busy()-last.LinkTime()).Seconds()*float64(queued)/float64(last.HostBytes)
+	default:
+		return 1
+	}
+	return seconds * rate / float64(queued)
+}
+
+// sending reports whether packs of the current epoch wait for a link whose rate is known.
+func (f *Facts) sending() bool {
+	u := &f.Stages.UnderWay
+	return u.LinkRate > 0 && u.Carried < u.Made
 }
 
 // replicationRate returns the replication rate in host bytes per second (0 if unknown), and the host bytes of the current epoch
 // that have been transferred.
 func (f *Facts) replicationRate() (rate, done float64) {
 	u, last := &f.Stages.UnderWay, &f.Stages.Last
-	if u.LinkRate > 0 && u.Carried < u.Made {
+	if f.sending() {
 		worth := float64(u.HostBytes) * u.Packaged / float64(u.Made) // host bytes per byte on the link
 		return u.LinkRate * worth, float64(u.Carried) * worth
 	}

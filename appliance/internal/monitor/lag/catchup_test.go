@@ -1,6 +1,7 @@
 package lag
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func TestSlowLink(t *testing.T) {
 	m.RecordReply(stages.CallTimes{Wall: time.Second, Disk: time.Second})
 	m.End(100<<20, 25<<20)
 
-	m.Begin(host, func() int64 { return carried })
+	m.Begin(host, 0, func() int64 { return carried })
 	m.PackFinished(packs/2, 0.5)
 	m.PackQueued(packs / 2)
 	m.Enter(stages.Sending)
@@ -37,6 +38,27 @@ func TestSlowLink(t *testing.T) {
 		}
 		if got.CatchUp != want || second > 1 && got.Bottleneck != api.LagLink {
 			t.Fatalf("after %d s: %v s left, held up by %s; want %v s and the link", second, got.CatchUp, got.Bottleneck, want)
+		}
+	}
+}
+
+// A link of 1 MB/s carries incompressible data. Behind that data wait 4 GB that are expected to take 90 MB.
+func TestCatchUpUsesExpectedBytes(t *testing.T) {
+	sending := stages.Reading{UnderWay: stages.Progress{HostBytes: 20e6, Expected: 5e6, Packaged: 1, Made: 20e6, Carried: 10e6, LinkRate: 1e6}}
+	between := stages.Reading{Last: stages.Epoch{HostBytes: 100e6, PackBytes: 100e6,
+		Times: stages.Times{stages.Link: 100 * time.Second, stages.Packaging: time.Second}}}
+	for name, c := range map[string]struct {
+		stages         stages.Reading
+		dirtying, want float64
+	}{
+		"during an epoch":          {sending, 0, 10 + 90},
+		"hosts need half the link": {sending, 0.5 * 4e9 / 90, 2 * (10 + 90)},
+		"between epochs":           {between, 0, 90 + 40},
+	} {
+		f, u := behind(nil), c.stages.UnderWay
+		f.Waiting, f.Expected, f.Dirtying, f.Stages = u.HostBytes+4e9, u.Expected+90e6, c.dirtying, c.stages
+		if got := Explain(f).CatchUp; math.Abs(got-c.want) > 1 {
+			t.Errorf("%s: %.0f s, want %.0f", name, got, c.want)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func Explain(f Facts) api.Lag {
 		Group: f.Group, At: f.Now, LagSeconds: f.Lag.Seconds(), Behind: f.lags(),
 		ObjectiveSeconds: f.Objective.Seconds(), ObjectiveMet: f.Objective <= 0 || f.Lag <= f.Objective,
 		WindowSeconds: t.Sum().Seconds(), Epochs: f.Stages.Epochs, HostBytes: f.Stages.Recent.HostBytes, PackBytes: f.Stages.Recent.PackBytes,
-		WaitingBytes: f.Waiting, Overflow: f.Overflow, DirtyingBytes: f.Dirtying, DrainingBytes: f.Draining,
+		WaitingBytes: f.Waiting, ExpectedBytes: f.Expected, Overflow: f.Overflow, DirtyingBytes: f.Dirtying, DrainingBytes: f.Draining,
 		Stage: f.Stages.Stage.String(), StageSeconds: f.Stages.For.Seconds(), PackagingCPU: f.Stages.Recent.CPU.Seconds(),
 		QueuedBytes: f.Queued, NodesReachable: f.Reachable, Nodes: f.Nodes,
 	}

@@ -24,6 +24,7 @@ type Facts struct {
 	Objective time.Duration   // recovery point objective; 0: none
 
 	Waiting  int64   // host bytes that are not yet committed
+	Expected int64   // pack bytes that the tags predict for them
 	Overflow bool    // further uncommitted writes have overflowed from the log
 	Dirtying float64 // bytes per second that hosts write
 	Draining float64 // host bytes per second that are committed

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/replicate/stages"
 )
 
 // forecast estimates how long a migration will take, from samples taken at each poll of the cluster. It is safe for concurrent use.
@@ -20,6 +21,8 @@ type forecast struct {
 	mu      sync.Mutex
 	sending migrate.RateMeter       // first syncs of all volumes together
 	epochs  migrate.RecentDurations // duration and host bytes of recent epochs, excluding those with first-sync data
+	work    migrate.RecentDurations // the same without the time on the link
+	link    migrate.RecentDurations // time on the link and pack bytes of recent large epochs
 	epoch   time.Time               // when the latest epoch ended
 	syncing bool                    // a first sync was running at the latest sample
 	calls   migrate.RecentDurations // response times of the cluster
@@ -50,9 +53,7 @@ func (f *forecast) sample() {
 	if f.g.Shipper != nil {
 		if last := f.g.Shipper.Stages().Last; !last.Ended.Equal(f.epoch) {
 			f.epoch = last.Ended
-			if total == 0 && !f.syncing {
-				f.epochs.Note(last.Times.Busy(), last.HostBytes)
-			}
+			f.noteEpoch(last, total > 0 || f.syncing)
 		}
 		f.syncing = total > 0
 	}
@@ -69,6 +70,17 @@ func (f *forecast) sample() {
 		seen[id].sample(now, d)
 	}
 	f.disks = seen
+}
+
+// noteEpoch records a committed epoch. One with first-sync data only shows the rate of the link.
+func (f *forecast) noteEpoch(e stages.Epoch, firstSync bool) {
+	if e.LinkTime() > 0 {
+		f.link.Note(e.LinkTime(), e.PackBytes)
+	}
+	if !firstSync {
+		f.epochs.Note(e.Times.Busy(), e.HostBytes)
+		f.work.Note(e.Times.Busy()-e.LinkTime(), e.HostBytes)
+	}
 }
 
 func (d *diskForecast) sample(now time.Time, st *rpc.DiskStatus) {
@@ -158,7 +170,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 	if m.Clone != nil {
 		each = len(m.Clone.Places)
 	}
-	waiting := Of(f.g).waiting().Bytes
+	waiting := Of(f.g).waiting()
 	commit := f.commit(waiting)
 	draining := commit.Add(disks)
 	last := max(drained, f.epochs.Span().Low) // the drain step leaves a backlog of at most this duration
@@ -172,7 +184,7 @@ func (f *forecast) cutover(now time.Time, m *migrate.Migration) *api.MigrationPl
 		agreeing = agreeing.Add(commit)
 	}
 	add(out, api.MigrationPart{Part: "cluster", Time: estimateOf(agreeing)})
-	out.Parts = slices.Insert(out.Parts, 0, api.MigrationPart{Part: "drain", Total: waiting, Time: estimateOf(draining)})
+	out.Parts = slices.Insert(out.Parts, 0, api.MigrationPart{Part: "drain", Total: waiting.Bytes, Time: estimateOf(draining)})
 	for _, hook := range []struct {
 		name string
 		step migrate.Step
@@ -201,8 +213,11 @@ func (f *forecast) follow(now time.Time, d *diskForecast) migrate.Span {
 
 // commit estimates how long committing the backlog and the last epoch takes. The estimate is unknown if there is a backlog and no
 // host bytes have been committed yet.
-func (f *forecast) commit(waiting int64) migrate.Span {
-	backlog, known := f.epochs.For(waiting)
+func (f *forecast) commit(waiting api.MigrationLag) migrate.Span {
+	backlog, known := f.work.For(waiting.Bytes)
+	if sending, measured := f.link.For(waiting.ExpectedBytes); measured {
+		backlog += sending
+	}
 	out := f.epochs.Span()
 	switch {
 	case !known:

@@ -427,7 +427,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 // waiting returns the size and age of the uncommitted writes.
 func (x *migration) waiting() api.MigrationLag {
 	p := x.g.Path.Pending()
-	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes}
+	out := api.MigrationLag{Bytes: p.Bytes + p.ActiveBytes, ExpectedBytes: p.Expected}
 	if oldest := p.Oldest(); !oldest.IsZero() {
 		out.Seconds = max(x.g.Proc.Clock.Now().Sub(oldest).Seconds(), 0)
 	}

@@ -180,6 +180,8 @@ func TrainCommand() *cobra.Command {
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	f.StringVar(&out, "out", "", "write the model to this `FILE`")
 	f.StringVar(&model, "judge", "", "do not train; evaluate this model `FILE`, or \"shipped\"")
+	f.StringVar(&o.Writes, "writes", "", "train the tags of writes on the recordings in `DIR`, also with --judge")
+	f.StringVar(&o.JudgeWrites, "judge-writes", "", "evaluate the tags of writes on the recordings in `DIR`")
 	f.IntVar(&o.Seeds, "seeds", lab.TrainSeeds, "number of generated volumes to train on")
 	f.IntVar(&o.Rounds, "rounds", lab.TrainRounds, "rounds of each kind of workload on each volume")
 	f.IntVar(&o.JudgeSeeds, "judge-seeds", 2, "number of generated volumes to evaluate on; 0 skips the evaluation")

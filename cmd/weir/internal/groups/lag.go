@@ -29,9 +29,6 @@ func showLag(p *output.Printer, l api.Lag) {
 	p.Line("%s", l.Reason)
 	render.Advice(p, "do: ", l.Action)
 	if text := catchUpText(l); text != "" {
-		if l.Overflow {
-			text = "more than " + text
-		}
 		p.Line("%s", text)
 	}
 	if l.ObjectiveSeconds > 0 {
@@ -50,13 +47,14 @@ func showLag(p *output.Printer, l api.Lag) {
 
 // catchUpText estimates when the group will have caught up. It returns "" if the group is not behind.
 func catchUpText(l api.Lag) string {
+	backlog := render.Backlog(l.WaitingBytes, l.ExpectedBytes, l.Overflow)
 	switch {
 	case !l.Behind:
 		return ""
 	case l.CatchUp == 0:
-		return fmt.Sprintf("%s to send; the time needed is not known yet", output.Size(l.WaitingBytes))
+		return backlog + "; the time needed is not known yet"
 	case l.CatchUp < 0:
-		return fmt.Sprintf("%s to send, and growing at the current rates", output.Size(l.WaitingBytes))
+		return backlog + ", and growing at the current rates"
 	}
-	return fmt.Sprintf("%s to send, which takes %v at the current rates", output.Size(l.WaitingBytes), time.Duration(l.CatchUp*float64(time.Second)).Round(time.Second))
+	return fmt.Sprintf("%s, which takes %v at the current rates", backlog, time.Duration(l.CatchUp*float64(time.Second)).Round(time.Second))
 }

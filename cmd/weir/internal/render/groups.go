@@ -19,6 +19,9 @@ func GroupStatus(p *output.Printer, g api.Group) {
 		p.Line("  %s", g.ContactText())
 	} else {
 		p.Line("  waiting %d epochs (%s), log %s of %s", g.Pending.Epochs, waitingText(g), output.Size(g.Log.UsedBytes), output.Size(g.Log.BudgetBytes))
+		if w := g.Pending; w.Epochs > 0 && w.ExpectedBytes > 0 && !g.Rates.Overflow {
+			p.Line("  %s", Backlog(w.Bytes+w.ActiveBytes, w.ExpectedBytes, false))
+		}
 	}
 	if g.Elsewhere != nil {
 		p.Line("  %s", g.Elsewhere.Text())
@@ -112,6 +115,19 @@ func groupLagText(g api.Group) string {
 		return output.Lag(g.LagSeconds) + " to the cluster, but " + english.Plural(g.StalledDisks, "standby disk is", "standby disks are") + " not being updated"
 	}
 	return output.Lag(g.LagSeconds)
+}
+
+// Backlog describes the bytes that wait at a gateway, and the bytes that are expected on the link for them. Writes that have
+// overflowed from the log have no estimate, and a gateway of an earlier release reports none.
+func Backlog(waiting, expected int64, overflow bool) string {
+	switch text := output.Size(waiting) + " waiting"; {
+	case overflow:
+		return "more than " + text
+	case expected > 0:
+		return text + ", about " + output.Size(expected) + " to send"
+	default:
+		return text
+	}
 }
 
 // waitingText formats the bytes that wait at the gateway. After a log overflow the figure is a lower bound.

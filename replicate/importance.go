@@ -1,0 +1,39 @@
+package replicate
+
+import (
+	"net"
+
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/replicate/fair"
+)
+
+// bulkBytesMin is the amount of bulk data below which an epoch is important whatever else it holds.
+const bulkBytesMin = 1 << 20
+
+// important reports whether an epoch consists mostly of metadata and small changes, according to its tags. An epoch is committed
+// as a whole, so its writes cannot have different priorities.
+func important(volumes []intercept.EpochVolume) bool {
+	var bulk int64
+	for i := range volumes {
+		for _, x := range volumes[i].Extents {
+			if !x.Zero && x.Tag.Bulk() {
+				bulk += x.Len
+			}
+		}
+	}
+	return bulk < max(bulkBytesMin, dataBytes(volumes)/2)
+}
+
+func (s *share) all() []*fair.Share { return []*fair.Share{s.buffers, s.workers, s.link} }
+
+func (s *share) setImportant(important bool) {
+	for _, f := range s.all() {
+		f.SetImportant(important)
+	}
+}
+
+// Schedule wraps one of the group's connections to the provider, so that important epochs overtake the bulk data of the Pool's other
+// groups. It is an rpc.Scheduler.
+func (s *Shipper) Schedule(conn, socket net.Conn) net.Conn {
+	return s.share.pool.sockets.Wrap(conn, socket, s.share.link, s.share.limited)
+}
