@@ -90,8 +90,9 @@ bench: build ## compare performance with nbdkit and qemu-nbd, and count the byte
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
 		cells writes neighbours paused sustained cpu latency cutover start extents first-sync nbd-alone iscsi-alone wire
 
-model: build ## retrain the built-in packaging model, and evaluate it
-	bin/weir train --out classify/engine/model.json
+model: build ## retrain the built-in model, and evaluate it; needs root
+	$(GO) run ./tests/record build/writes
+	bin/weir train --writes build/writes/train --judge-writes build/writes/judge --out classify/engine/model.json
 
 learned: ## regenerate the initial compression model for short packs; the output is reproducible
 	$(GO) run ./tests/learned
