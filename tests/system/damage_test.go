@@ -224,7 +224,8 @@ func moved(t *testing.T, ctx context.Context, data string, what []byte) {
 	})
 }
 
-// A damaged byte in the provider's store is detected, and is not written to a standby disk (guarantee G9).
+// A damaged byte in the provider's store is detected, and is not written to a standby disk (guarantee G9). The disk is filled past
+// it, and the advised scrub completes the disk.
 func TestDamagedPack(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	spec := upSpec(t, "--volume", "v:64M", "--epoch", "100ms")
@@ -251,14 +252,26 @@ func TestDamagedPack(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if len(disks) != 1 || disks[0].State == "clean" {
-			t.Fatalf("a disk is filled from the damaged %v: %+v", names, disks)
+		if len(disks) != 1 || disks[0].State != "clean" {
+			return fmt.Errorf("disks %+v", disks)
 		}
-		if disks[0].Error == "" {
-			return fmt.Errorf("disk %+v", disks[0])
+		if disks[0].Error == "" || len(disks[0].Lost) != 1 || disks[0].Lost[0].Off != 1<<20 {
+			t.Fatalf("the disk does not name the damage in %v: %+v", names, disks)
 		}
 		return nil
 	})
+	if b, err := os.ReadFile(place); err != nil || bytes.Contains(b, content[2048:4096]) {
+		t.Errorf("the damaged block was written to the disk: %v", err)
+	}
+	weir(t, ctx, d, "scrub")
+	testenv.Eventually(t, "the disk has the gateway's copy of the block", func() error {
+		disks, err := d.Client.Disks(ctx)
+		if err == nil && len(disks[0].Lost) > 0 {
+			err = fmt.Errorf("disk %+v", disks[0])
+		}
+		return err
+	})
+	sameAsVolume(t, d, "v", place)
 	if !d.Alive() {
 		t.Fatalf("the process died of a damaged pack\n%s", d.LogTail())
 	}
