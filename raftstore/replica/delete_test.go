@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // All of a group's data in a store pack is forgotten while another group's point, last appended to the same pack, is being synced. That
@@ -107,9 +109,12 @@ func TestDeleteAfterAnError(t *testing.T) {
 	n.Reconcile(src.group, kept([]*sourcePoint{last}))
 	n.awaitIdle()
 	n.check(last)
-	if u := n.Usage(); u.Packs > 1 {
-		t.Errorf("%d store packs are left for one point", u.Packs)
-	}
+	testenv.Eventually(t, "the packs are deleted", func() error { // a compaction in progress postpones that
+		if u := n.Usage(); u.Packs > 1 {
+			return fmt.Errorf("left are %+v", u)
+		}
+		return nil
+	})
 }
 
 // A pack that holds only records of retained points is left alone, at startup and later. It is deleted after those points.

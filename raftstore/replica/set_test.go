@@ -4,6 +4,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -91,7 +93,10 @@ func TestLeftGroupKeepsNoUnfinishedPoint(t *testing.T) {
 	}
 	back.Reconcile(src.group, nil)
 	back.awaitIdle()
-	if u := back.Usage(); u.BlocksLive != 0 || u.Packs != 0 {
-		t.Errorf("left are %+v", u)
-	}
+	testenv.Eventually(t, "the packs are deleted", func() error { // a compaction in progress postpones that
+		if u := back.Usage(); u.BlocksLive != 0 || u.Packs != 0 {
+			return fmt.Errorf("left are %+v", u)
+		}
+		return nil
+	})
 }
