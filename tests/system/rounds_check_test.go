@@ -2,6 +2,7 @@ package system
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -37,7 +38,17 @@ func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	wants(t, s.weir("protect", "show", "web"), "every block since", "weir verify --group web")
 	wants(t, s.weir("verify", "--group", "web"), "machine web equals its copy")
 
-	s.weir("protect", "pause", "web", "--for", "1h")
+	testenv.Until(t, "a pause falls between two rounds", func() bool { // half a round cannot be verified
+		s.weir("protect", "pause", "web", "--for", "1h")
+		_, err := s.gw.Client.Verify(ctx, "web-a", nil)
+		if errors.Is(err, api.ErrConflict) {
+			s.weir("protect", "resume", "web")
+			s.awaitNewPoint("a pause has interrupted a round")
+			return false
+		}
+		s.must(err)
+		return true
+	})
 	s.refused("weir protect resume web", "snapshot", "create", "web-a@paused")
 	wants(t, s.weir("verify", "--group", "web"), "NOT COMPARED", "paused")
 	s.weir("volume", "access", "set", "web-b", "--host", "127.7.7.7")
