@@ -12,6 +12,8 @@ type Elsewhere struct {
 	FailedOver bool   `json:"failed_over,omitempty"`
 	Holder     string `json:"holder,omitempty" doc:"gateway that has taken the group since; absent: none, so nothing protects the machines"`
 	Unknown    bool   `json:"unknown,omitempty" doc:"the cluster does not answer, so it is not known whether a gateway has taken the group"`
+	Machine    string `json:"machine,omitempty" doc:"the name of the machine, if a protector copied it"`
+	VM         bool   `json:"vm,omitempty" doc:"that machine is a VM"`
 }
 
 // Text describes the state in a sentence.
@@ -34,6 +36,12 @@ const ProtectorAdvice = "for a machine that keeps running on those disks, omit -
 func (e Elsewhere) Action() string {
 	_, name, _ := strings.Cut(e.From, "/")
 	group := GroupArgument(name)
+	if e.VM {
+		return Step("to protect the machine again and bring it home, run this at the standby site, or the same with --plan PLAN", e.Command())
+	}
+	if e.Machine != "" && e.Holder == "" {
+		return Step("to protect the machine again, run this at the gateway of the host where it runs", e.Command())
+	}
 	if e.Holder != "" {
 		return Step("to bring the machines back, run this with the address of "+e.Holder, "weir migrate failback"+group+" --from ADDRESS")
 	}
@@ -41,8 +49,14 @@ func (e Elsewhere) Action() string {
 		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
 }
 
-// Command is like ProtectCommand, for callers that do not know the disks.
+// Command returns the command that protects the machines again, for callers that do not know the disks.
 func (e Elsewhere) Command() string {
+	switch {
+	case e.VM:
+		return "weir failback " + shell.Word(e.Machine)
+	case e.Machine != "":
+		return "weir protect vm DOMAIN --adopt --as " + shell.Word(e.Machine)
+	}
 	return ProtectCommand(e.From, Migration{}) + " --disk VOLUME=PATH"
 }
 

@@ -27,6 +27,10 @@ type Failover struct {
 	Point   Point   `json:"point" doc:"the point that the machine starts from, with its time; what was written after it is not on the disks"`
 	Age     float64 `json:"age_seconds" doc:"age of that point"`
 
+	Machine string        `json:"machine,omitempty" doc:"the name of its machine in the cluster"`
+	Kind    string        `json:"machine_kind,omitempty" enum:"vm,server,other" doc:"absent: hosts attach the volumes"`
+	Live    *MachinePlace `json:"live,omitempty" doc:"where the cluster has recorded the machine since its failover or cutover"`
+
 	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage"`
 	Suspect    bool   `json:"suspect,omitempty" doc:"a later comparison found that the point may differ from the protected machine"`
 

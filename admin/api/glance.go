@@ -97,6 +97,8 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 	switch {
 	case g.Health.State == HealthFailed:
 		return NeedsPerson, g.Health.Reason
+	case g.Recovery.Rule == RuleTwoCopies:
+		return NeedsPerson, g.Recovery.Reason
 	case g.Failback == FailbackFailed:
 		return NeedsPerson, "its failback has failed"
 	case g.Migration == "fenced":
@@ -172,7 +174,7 @@ func (g Group) lagReason() string {
 		return "behind its RPO of " + Age(g.ObjectiveSeconds)
 	case g.Protection != nil && g.Protection.State != ProtectionActive:
 		return g.Protection.Reason
-	case g.LagSeconds > InStepSeconds && g.Protection == nil: // a machine's copy lags by up to its interval
+	case g.LagSeconds > InStepSeconds && g.Protection == nil && g.RoundSeconds == 0: // a machine's copy lags by up to its interval
 		return cmp.Or(g.BottleneckText, g.Error, "writes are waiting to be sent")
 	}
 	return cmp.Or(g.Error, g.BottleneckText)

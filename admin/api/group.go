@@ -35,6 +35,9 @@ type Group struct {
 
 	Protection *Protection `json:"protection,omitempty" doc:"protection state of the machine that is copied to this group; only at a gateway"`
 
+	Machine      string  `json:"machine,omitempty" doc:"the name of its machine in the cluster"`
+	RoundSeconds float64 `json:"round_seconds,omitempty" doc:"interval between the rounds of that machine; absent: hosts attach the volumes"`
+
 	Opened time.Time `json:"opened,omitzero" doc:"when the gateway began to open it: at its start, or for a decision or a failback"`
 
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`
@@ -98,6 +101,7 @@ type GroupAct struct {
 	Disks map[string]string `json:"disks,omitempty" doc:"restore: by volume, absolute path of the disk that becomes the volume as it is, such as one that a migration promoted; how it differs from the newest point is sent. Absent: the volumes are filled from the cluster"`
 
 	TrustDisks bool `json:"trust_disks,omitempty" doc:"restore: accept disks whose content suggests that they are swapped"`
+	Force      bool `json:"force,omitempty" doc:"although the machine is running at the standby site"`
 }
 
 // GroupDecision is an accepted decision. The gateway reopens the group to carry it out.

@@ -23,6 +23,8 @@ var consequences = map[string][]string{
 	RuleQuota:         {RuleLockedQuota, RuleLag, RuleLogBudget},
 	RuleReadOnly:      {RuleUnprotected, RuleLag, RuleLogBudget},
 	RuleUnprotected:   {RulePlanNotReady},
+	RuleTwoCopies:     {RulePlanNotReady},
+	RuleSiteMajority:  {RulePlanNotReady},
 	RuleLag:           {RuleLogBudget},
 }
 

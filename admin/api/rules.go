@@ -17,6 +17,8 @@ const (
 	RuleProviders          = "provider_unreachable"
 	RuleGatewaySilent      = "gateway_silent"
 	RuleMachine            = "machine"
+	RuleTwoCopies          = "two_copies"
+	RuleSiteMajority       = "site_majority"
 	RuleUnprotected        = "unprotected"
 	RuleStandbyMissing     = "standby_missing"
 	RuleSchedule           = "schedule_failed"
@@ -51,6 +53,8 @@ var runbooks = map[string]string{
 	RuleProviders:          "guide/outage.md",
 	RuleGatewaySilent:      "guide/failover.md",
 	RuleMachine:            "guide/protect.md#when-there-is-no-new-recovery-point",
+	RuleTwoCopies:          "runbooks/two-copies.md",
+	RuleSiteMajority:       "runbooks/plan-alerts.md#the-majority-depends-on-the-source-site",
 	RuleUnprotected:        "runbooks/unprotected.md",
 	RuleStandbyMissing:     "runbooks/unprotected.md#a-volume-has-no-standby-disk",
 	RuleSchedule:           "guide/points.md#a-schedule-fails",

@@ -66,6 +66,9 @@ const (
 	KindSetMachine  Kind = 125
 	KindChangePlans Kind = 129
 	KindVote        Kind = 130
+
+	KindChangeMachine Kind = 140
+	KindChangeHost    Kind = 141
 )
 
 // Command is one change of the State.
@@ -172,6 +175,10 @@ func (*Assign) Kind() Kind       { return KindAssign }
 
 func newCommand(k Kind) Command {
 	switch k {
+	case KindChangeMachine:
+		return &ChangeMachine{}
+	case KindChangeHost:
+		return &ChangeHost{}
 	case KindSetMachine:
 		return &SetMachine{}
 	case KindChangePlans:

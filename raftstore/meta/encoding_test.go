@@ -49,6 +49,8 @@ func samples() []Command {
 		&SetReplicas{3},
 		&Vote{"gw", Ballot{7, ident.UUID{1}}},
 		&SetMachine{Group: groupID(1), Term: 2, Definition: "{}"},
+		&ChangeMachine{Group: groupID(1), Term: 1, Record: "\x12\x03web", Session: &OpenSession{Group: groupID(1), GatewayName: "gw", Takeover: true}},
+		&ChangeHost{Record: "\x12\x04node\x1a\x02p1"},
 		&ChangePlans{[]DocumentChange{{Key: "plan/a", Before: [32]byte{1}, Data: "{}"}}},
 		&SetMinuteRule{SetRule{groupID(1), Rule{Last: 1, Minutely: 60}}},
 	}

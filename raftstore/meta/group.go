@@ -24,6 +24,7 @@ type group struct {
 	assigned    uint64   // the head's number when Assign last changed the replicas
 
 	machines []machineVersion // sorted by their first point
+	record   machineEntry     // zero if there is none
 }
 
 func newGroup(id ident.GroupID, name string, keepLast uint32, replicas []string) *group {

@@ -9,19 +9,21 @@ import (
 
 // GroupMetadata returns a State with only the group metadata that cannot be rebuilt from packs: each group's name, owner,
 // retention rule, quota and lock, and the names, pins, times and machine definitions of its points. RecoveryInput needs this
-// metadata to know which points must be kept after a recovery. The result also has the recovery plans and the ballots.
+// metadata to know which points must be kept after a recovery. The result also has the recovery plans, the ballots, and the records
+// of machines and hosts.
 func (s *State) GroupMetadata() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.Pins.byID = s.upgrade, cloneMap(s.Pins.byID)
 	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
 	c.roster, c.Plans, c.ballots = s.roster, s.Plans.withoutRuns(), cloneMap(s.ballots)
+	c.hosts = cloneMap(s.hosts)
 	for id, g := range s.groups {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName
 		d.numbers, d.names = g.numbers, g.names
 		d.origin, d.lock, d.shifts = g.origin, g.lock.restarted(), slices.Clip(g.shifts)
-		d.owners, d.machines = g.owners.kept(), g.machines
+		d.owners, d.machines, d.record = g.owners.kept(), g.machines, g.record
 		c.groups[id] = d
 	}
 	return c

@@ -135,6 +135,7 @@ func (r *RecoveryInput) State() (*State, error) {
 			s.takePins(k, g.id)
 		}
 	}
+	s.recoverInventory(slices.Concat(r.Manifests, r.Saved))
 	return s, nil
 }
 

@@ -50,6 +50,8 @@ const (
 	recordPlans        = 123
 	recordPlanDocument = 124
 	recordBallot       = 130
+	recordMachineEntry = 140
+	recordHostEntry    = 141
 )
 
 // WriteTo writes a snapshot. Equal States give equal bytes.
@@ -88,6 +90,9 @@ func (s *State) writeRecords(e *recordWriter) {
 		if g.owners.agreed {
 			e.record(recordOwners, g.setOwners().code)
 		}
+		if g.record.version > 0 {
+			e.record(recordMachineEntry, g.record.code)
+		}
 		g.writeRetention(e)
 		g.writeMachines(e)
 		g.writePoints(e, s.Level() >= LevelDeltas)
@@ -113,6 +118,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	}
 	s.Plans.writeRecords(e)
 	s.writeBallots(e)
+	for _, host := range s.sortedHosts() {
+		e.record(recordHostEntry, host.code)
+	}
 	for _, t := range s.Tokens.All() {
 		e.record(recordToken, t.code)
 	}
@@ -408,6 +416,10 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.s.roster.code(c)
 	case recordMachine:
 		b.machine(c)
+	case recordMachineEntry:
+		b.machineRecord(c)
+	case recordHostEntry:
+		b.hostRecord(c)
 	case recordOwners:
 		b.owners(c)
 	case recordUpgrade:

@@ -30,6 +30,7 @@ func TestSpecification(t *testing.T) {
 	}
 	records := map[int]string{
 		recordMachine: "machine", recordPlans: "plans", recordPlanDocument: "plan document", recordBallot: "ballot",
+		recordMachineEntry: "machine record", recordHostEntry: "host record",
 		recordCluster: "cluster", recordNode: "node", recordGroup: "group", recordPoint: "point", recordDisk: "disk", recordEnd: "end",
 		recordPin: "pin", recordRule: "rule", recordToken: "token", recordAutopilot: "autopilot",
 		recordBucket: "bucket", recordObject: "object", recordQuota: "quota",
@@ -43,7 +44,7 @@ func TestSpecification(t *testing.T) {
 		"MaxMachineBytes": MaxMachineBytes, "MaxMachineVersions": MaxMachineVersions, "MaxPlanDocuments": MaxPlanDocuments, "MaxDocumentBytes": MaxDocumentBytes,
 		"Version": Version, "MaxNodes": MaxNodes, "MaxDisks": MaxDisks, "MaxPins": MaxPins, "MaxTokens": MaxTokens, "MaxTextBytes": MaxTextBytes,
 		"MaxCommitBytes": MaxCommitBytes, "MaxListItems": MaxListItems, "deletionsMax": deletionsMax, "MaxObjectNumber": MaxObjectNumber, "bansMax": bansMax,
-		"MaxBallots": MaxBallots, "MaxLockDays": MaxLockDays, "MaxKeys": MaxKeys, "MaxFormer": MaxFormer,
+		"MaxInventoryBytes": MaxInventoryBytes, "MaxHosts": MaxHosts, "MaxBallots": MaxBallots, "MaxLockDays": MaxLockDays, "MaxKeys": MaxKeys, "MaxFormer": MaxFormer,
 	}
 	for name, value := range constants {
 		has(fmt.Sprintf("| `%s` | %d |", name, value))

@@ -33,6 +33,7 @@ type State struct {
 	quotas   map[ident.GroupID]uint64 // in bytes; no entry is 0
 	deleted  map[ident.GroupID]string // see deletedGroup
 	ballots  map[string]Ballot        // by gateway name
+	hosts    map[Subject]hostEntry
 
 	// lastOwners are the gateways that had taken over a group when it was deleted. It is empty below LevelProtection.
 	lastOwners map[string]bool
@@ -89,6 +90,7 @@ func (s *State) Clone() *State {
 	c.deleted = cloneMap(s.deleted)
 	c.lastOwners = cloneMap(s.lastOwners)
 	c.ballots = cloneMap(s.ballots)
+	c.hosts = cloneMap(s.hosts)
 	c.rules = cloneMap(s.rules)
 	c.quotas = cloneMap(s.quotas)
 	c.Tokens.byHash = cloneMap(s.Tokens.byHash)

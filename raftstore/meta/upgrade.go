@@ -18,6 +18,9 @@ const LevelPairs = 8
 // LevelReferences is the first feature level at which objects in the bucket may refer to blocks instead of repeating them.
 const LevelReferences = 9
 
+// LevelInventory is the first feature level with records of machines and hosts.
+const LevelInventory = 10
+
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
 // commands without asking the members, even while one is unreachable.
 type Upgrade struct {

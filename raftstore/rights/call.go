@@ -98,8 +98,8 @@ func readsOnly(_ *meta.State, c Call) error {
 // namesItself requires that a gateway gives its own name. The node that answers, to which the call may be forwarded, compares that name
 // with the plan's groups.
 func namesItself(_ *meta.State, c Call) error {
-	if name := c.Request.(*rpc.MovePlanRequest).GetGateway(); name != c.Caller.Name {
-		return fmt.Errorf("%w: gateway %s cannot cut over the groups of gateway %q", rpc.ErrDenied, c.Caller.Name, name)
+	if name := c.Request.(interface{ GetGateway() string }).GetGateway(); name != c.Caller.Name {
+		return fmt.Errorf("%w: gateway %s cannot act for gateway %q", rpc.ErrDenied, c.Caller.Name, name)
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 // Package rights is the authorization policy of a provider node's port. It only makes decisions: the node supplies the
 // facts and enforces the result.
 //
-// The two tables in table.go follow from five rules:
+// The two tables in table.go follow from six rules:
 //
 //  1. A certificate is accepted unless its key was revoked. A node's certificate is accepted only while the node is a
 //     member (see Admit).
@@ -11,6 +11,7 @@
 //     whose owner is gone.
 //  5. Only nodes and operators may administer the cluster. They may also do everything that an owner may, with any
 //     group.
+//  6. A gateway may take over the group of a VM whose home is in its site, unless the VM was failed over or cut over.
 //
 // A method or protocol that is not in the tables is denied to everybody.
 package rights

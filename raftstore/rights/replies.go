@@ -21,8 +21,12 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 		for i, g := range r.Groups {
 			if hidden(g) {
 				r.Groups[i] = publicPart(g)
+				if group, err := findGroup(s, g.GetGroup()); err == nil && SeesMachine(s, group, gateway.Name) {
+					r.Groups[i].Machine = g.Machine
+				}
 			}
 		}
+		r.Hosts = nil
 		for _, n := range r.Nodes {
 			n.Shortfalls = slices.DeleteFunc(n.Shortfalls, func(f *rpc.Shortfall) bool { return hidden(f) })
 		}

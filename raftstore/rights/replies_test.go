@@ -22,7 +22,7 @@ var replyFields = map[string]struct{ visible, hidden string }{
 		"cluster node leader leader_address applied_index edition changes nodes.name nodes.id nodes.address nodes.voter nodes.leader " +
 			"nodes.reachable nodes.pack_bytes nodes.packs nodes.error nodes.disk_bytes nodes.free_bytes nodes.full nodes.bucket_error nodes.bucket_advice " +
 			"groups.group groups.name groups.head. groups.head_time groups.term groups.gateway groups.gateway_name groups.replicas groups.contact.state",
-		"nodes.shortfalls groups.number groups.keep_last groups.points groups.volumes groups.verified groups.ingest_error groups.quota_bytes " +
+		"hosts groups.machine nodes.shortfalls groups.number groups.keep_last groups.points groups.volumes groups.verified groups.ingest_error groups.quota_bytes " +
 			"groups.held_bytes groups.kept groups.lost groups.stuck groups.unverified_ms groups.contact.age_ms groups.contact.lag_ms groups.contact.policy"},
 	"Provider/Points":       {"more newest kept named now", "points"},                                                 // the counts are set only for a request that names a group
 	"Provider/Disks":        {"edition changes place.use place.error place.size place.free", "disks place.allocated"}, // allocated is replaced by size minus free

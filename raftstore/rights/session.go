@@ -62,7 +62,7 @@ func mayOpen(s *meta.State, c Call) error {
 	}
 	g, err := findGroup(s, r.GetGroup())
 	switch {
-	case err != nil || s.HasOwned(g.ID, name):
+	case err != nil || s.HasOwned(g.ID, name) || mayFollow(s, g, name):
 		return err
 	case g.Gateway.IsZero() && !r.GetReplace() && s.MayReplace(name, g.GatewayName):
 		return nil // recovered without an owner: the gateway that continues its history gets it

@@ -75,6 +75,9 @@ var Methods = map[string]Method{
 	"Witness/Vote":         {everybody, votesForItself, WhenChanged},
 	"Points/Mend":          {everybody, owns(theGroup), AtAnyNode},
 
+	"Provider/ChangeMachine": {everybody, mayChangeMachine, WhenChanged},
+	"Provider/ChangeHost":    {everybody, mayChangeHost, WhenChanged},
+
 	"Provider/Points":       {everybody, hasOwned(theGroupIfAny), Never},
 	"Provider/ReadPoint":    {everybody, hasOwned(thePoint), Never},
 	"Provider/PointExtents": {everybody, hasOwned(thePoint), Never},
@@ -112,6 +115,8 @@ var Methods = map[string]Method{
 
 	"Plans/MovePlan":    {everybody, namesItself, AtAnyNode},
 	"Plans/ChangePlans": {nodes, nil, Never}, // the node's admin API writes the audit log
+
+	"Plans/ExchangeFailbacks": {everybody, namesItself, Never},
 
 	"Provider/Status":   {everybody, noObject, Never},
 	"Cluster/Lead":      {everybody, noObject, Never},

@@ -14,9 +14,10 @@ const (
 	MaxGroups        = 1 << 16
 	MaxGatewayGroups = 1 << 10 // includes groups that the gateway gave up; keeps one gateway from exhausting MaxGroups
 
-	listedNodes   = 1 << 10
-	listedVolumes = 1 << 12 // per point
-	listedClasses = 16
+	listedNodes    = 1 << 10
+	listedVolumes  = 1 << 12 // per point
+	listedClasses  = 16
+	listedInRecord = 1 << 16
 )
 
 // StatusLostMax is the number of lost ranges that the status of a group lists.
@@ -35,6 +36,13 @@ var listLimits = map[string]int{
 	"HasReply.have":          1 << 20,
 	"FindReply.runs":         5 << 16,
 
+	// Parts of a record, whose size in bytes is limited.
+	"MachineRecord.former":    listedInRecord,
+	"MachineRecord.sightings": listedInRecord,
+	"MachineHome.disks":       listedInRecord,
+	"MachinePlace.disks":      listedInRecord,
+	"HostRecord.unprotected":  listedInRecord,
+
 	// Listed in full: creating an object beyond the limit is refused.
 	"StatusReply.groups":        MaxGroups,
 	"ReportReply.groups":        MaxGroups,
@@ -50,6 +58,7 @@ var listLimits = map[string]int{
 	"PinsReply.pins":            1 << 16,
 	"KeysReply.keys":            1 << 16,
 	"GrantReply.gateways":       1 << 16,
+	"StatusReply.hosts":         1 << 13,
 	"TokensReply.tokens":        1 << 10,
 	"StatusReply.nodes":         listedNodes,
 	"ScrubReply.nodes":          listedNodes,

@@ -308,6 +308,102 @@ func (x *MovePlanReply) GetRun() []byte {
 	return nil
 }
 
+type ExchangeFailbacksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // the calling gateway
+	Report        []byte                 `protobuf:"bytes,2,opt,name=report,proto3" json:"report,omitempty"`   // JSON
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExchangeFailbacksRequest) Reset() {
+	*x = ExchangeFailbacksRequest{}
+	mi := &file_plans_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExchangeFailbacksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExchangeFailbacksRequest) ProtoMessage() {}
+
+func (x *ExchangeFailbacksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_plans_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExchangeFailbacksRequest.ProtoReflect.Descriptor instead.
+func (*ExchangeFailbacksRequest) Descriptor() ([]byte, []int) {
+	return file_plans_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ExchangeFailbacksRequest) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *ExchangeFailbacksRequest) GetReport() []byte {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+type ExchangeFailbacksReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	State         []byte                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"` // JSON; only the caller's machines
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExchangeFailbacksReply) Reset() {
+	*x = ExchangeFailbacksReply{}
+	mi := &file_plans_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExchangeFailbacksReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExchangeFailbacksReply) ProtoMessage() {}
+
+func (x *ExchangeFailbacksReply) ProtoReflect() protoreflect.Message {
+	mi := &file_plans_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExchangeFailbacksReply.ProtoReflect.Descriptor instead.
+func (*ExchangeFailbacksReply) Descriptor() ([]byte, []int) {
+	return file_plans_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ExchangeFailbacksReply) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
 var File_plans_proto protoreflect.FileDescriptor
 
 const file_plans_proto_rawDesc = "" +
@@ -330,10 +426,16 @@ const file_plans_proto_rawDesc = "" +
 	"\x05disks\x18\x06 \x03(\tR\x05disks\x12\x12\n" +
 	"\x04skip\x18\a \x03(\tR\x04skip\"!\n" +
 	"\rMovePlanReply\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\fR\x03run2\x8c\x01\n" +
+	"\x03run\x18\x01 \x01(\fR\x03run\"L\n" +
+	"\x18ExchangeFailbacksRequest\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x16\n" +
+	"\x06report\x18\x02 \x01(\fR\x06report\".\n" +
+	"\x16ExchangeFailbacksReply\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\fR\x05state2\xe5\x01\n" +
 	"\x05Plans\x12E\n" +
 	"\vChangePlans\x12\x1b.weir.v1.ChangePlansRequest\x1a\x19.weir.v1.ChangePlansReply\x12<\n" +
-	"\bMovePlan\x12\x18.weir.v1.MovePlanRequest\x1a\x16.weir.v1.MovePlanReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
+	"\bMovePlan\x12\x18.weir.v1.MovePlanRequest\x1a\x16.weir.v1.MovePlanReply\x12W\n" +
+	"\x11ExchangeFailbacks\x12!.weir.v1.ExchangeFailbacksRequest\x1a\x1f.weir.v1.ExchangeFailbacksReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
 var (
 	file_plans_proto_rawDescOnce sync.Once
@@ -347,22 +449,26 @@ func file_plans_proto_rawDescGZIP() []byte {
 	return file_plans_proto_rawDescData
 }
 
-var file_plans_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_plans_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_plans_proto_goTypes = []any{
-	(*DocumentChange)(nil),     // 0: weir.v1.DocumentChange
-	(*ChangePlansRequest)(nil), // 1: weir.v1.ChangePlansRequest
-	(*ChangePlansReply)(nil),   // 2: weir.v1.ChangePlansReply
-	(*MovePlanRequest)(nil),    // 3: weir.v1.MovePlanRequest
-	(*MovePlanReply)(nil),      // 4: weir.v1.MovePlanReply
+	(*DocumentChange)(nil),           // 0: weir.v1.DocumentChange
+	(*ChangePlansRequest)(nil),       // 1: weir.v1.ChangePlansRequest
+	(*ChangePlansReply)(nil),         // 2: weir.v1.ChangePlansReply
+	(*MovePlanRequest)(nil),          // 3: weir.v1.MovePlanRequest
+	(*MovePlanReply)(nil),            // 4: weir.v1.MovePlanReply
+	(*ExchangeFailbacksRequest)(nil), // 5: weir.v1.ExchangeFailbacksRequest
+	(*ExchangeFailbacksReply)(nil),   // 6: weir.v1.ExchangeFailbacksReply
 }
 var file_plans_proto_depIdxs = []int32{
 	0, // 0: weir.v1.ChangePlansRequest.changes:type_name -> weir.v1.DocumentChange
 	1, // 1: weir.v1.Plans.ChangePlans:input_type -> weir.v1.ChangePlansRequest
 	3, // 2: weir.v1.Plans.MovePlan:input_type -> weir.v1.MovePlanRequest
-	2, // 3: weir.v1.Plans.ChangePlans:output_type -> weir.v1.ChangePlansReply
-	4, // 4: weir.v1.Plans.MovePlan:output_type -> weir.v1.MovePlanReply
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
+	5, // 3: weir.v1.Plans.ExchangeFailbacks:input_type -> weir.v1.ExchangeFailbacksRequest
+	2, // 4: weir.v1.Plans.ChangePlans:output_type -> weir.v1.ChangePlansReply
+	4, // 5: weir.v1.Plans.MovePlan:output_type -> weir.v1.MovePlanReply
+	6, // 6: weir.v1.Plans.ExchangeFailbacks:output_type -> weir.v1.ExchangeFailbacksReply
+	4, // [4:7] is the sub-list for method output_type
+	1, // [1:4] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
 	1, // [1:1] is the sub-list for extension extendee
 	0, // [0:1] is the sub-list for field type_name
@@ -379,7 +485,7 @@ func file_plans_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_plans_proto_rawDesc), len(file_plans_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

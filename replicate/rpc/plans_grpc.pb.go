@@ -21,8 +21,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Plans_ChangePlans_FullMethodName = "/weir.v1.Plans/ChangePlans"
-	Plans_MovePlan_FullMethodName    = "/weir.v1.Plans/MovePlan"
+	Plans_ChangePlans_FullMethodName       = "/weir.v1.Plans/ChangePlans"
+	Plans_MovePlan_FullMethodName          = "/weir.v1.Plans/MovePlan"
+	Plans_ExchangeFailbacks_FullMethodName = "/weir.v1.Plans/ExchangeFailbacks"
 )
 
 // PlansClient is the client API for Plans service.
@@ -35,6 +36,8 @@ type PlansClient interface {
 	// MovePlan runs the steps of a cutover of all of a plan's groups. It is a gateway's only access to a plan. The node that the request
 	// names answers it.
 	MovePlan(ctx context.Context, in *MovePlanRequest, opts ...grpc.CallOption) (*MovePlanReply, error)
+	// ExchangeFailbacks reports a gateway's progress in its failbacks, and returns their state. Any node answers it.
+	ExchangeFailbacks(ctx context.Context, in *ExchangeFailbacksRequest, opts ...grpc.CallOption) (*ExchangeFailbacksReply, error)
 }
 
 type plansClient struct {
@@ -65,6 +68,16 @@ func (c *plansClient) MovePlan(ctx context.Context, in *MovePlanRequest, opts ..
 	return out, nil
 }
 
+func (c *plansClient) ExchangeFailbacks(ctx context.Context, in *ExchangeFailbacksRequest, opts ...grpc.CallOption) (*ExchangeFailbacksReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExchangeFailbacksReply)
+	err := c.cc.Invoke(ctx, Plans_ExchangeFailbacks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PlansServer is the server API for Plans service.
 // All implementations must embed UnimplementedPlansServer
 // for forward compatibility.
@@ -75,6 +88,8 @@ type PlansServer interface {
 	// MovePlan runs the steps of a cutover of all of a plan's groups. It is a gateway's only access to a plan. The node that the request
 	// names answers it.
 	MovePlan(context.Context, *MovePlanRequest) (*MovePlanReply, error)
+	// ExchangeFailbacks reports a gateway's progress in its failbacks, and returns their state. Any node answers it.
+	ExchangeFailbacks(context.Context, *ExchangeFailbacksRequest) (*ExchangeFailbacksReply, error)
 	mustEmbedUnimplementedPlansServer()
 }
 
@@ -90,6 +105,9 @@ func (UnimplementedPlansServer) ChangePlans(context.Context, *ChangePlansRequest
 }
 func (UnimplementedPlansServer) MovePlan(context.Context, *MovePlanRequest) (*MovePlanReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method MovePlan not implemented")
+}
+func (UnimplementedPlansServer) ExchangeFailbacks(context.Context, *ExchangeFailbacksRequest) (*ExchangeFailbacksReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ExchangeFailbacks not implemented")
 }
 func (UnimplementedPlansServer) mustEmbedUnimplementedPlansServer() {}
 func (UnimplementedPlansServer) testEmbeddedByValue()               {}
@@ -148,6 +166,24 @@ func _Plans_MovePlan_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Plans_ExchangeFailbacks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExchangeFailbacksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PlansServer).ExchangeFailbacks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Plans_ExchangeFailbacks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PlansServer).ExchangeFailbacks(ctx, req.(*ExchangeFailbacksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Plans_ServiceDesc is the grpc.ServiceDesc for Plans service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +198,10 @@ var Plans_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MovePlan",
 			Handler:    _Plans_MovePlan_Handler,
+		},
+		{
+			MethodName: "ExchangeFailbacks",
+			Handler:    _Plans_ExchangeFailbacks_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -3625,6 +3625,7 @@ type GroupStatus struct {
 	Stuck         *Stuck                 `protobuf:"bytes,70,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	UnverifiedMs  int64                  `protobuf:"varint,71,opt,name=unverified_ms,json=unverifiedMs,proto3" json:"unverified_ms,omitempty"` // how long the oldest point that no replica has verified has waited; 0: less than 10 s
 	Lost          []*LostRange           `protobuf:"bytes,72,rep,name=lost,proto3" json:"lost,omitempty"`                                      // the first lost ranges of the newest verified point
+	Machine       *MachineRecord         `protobuf:"bytes,80,opt,name=machine,proto3" json:"machine,omitempty"`                                // absent: there is none, the caller may not see it, or see StatusRequest.known_machines
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3806,6 +3807,13 @@ func (x *GroupStatus) GetLost() []*LostRange {
 	return nil
 }
 
+func (x *GroupStatus) GetMachine() *MachineRecord {
+	if x != nil {
+		return x.Machine
+	}
+	return nil
+}
+
 // LostRange is a range of a volume that has poison, or damage that a scrub could not repair.
 type LostRange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3941,9 +3949,10 @@ type StatusRequest struct {
 	// The remaining fields filter the groups in the reply. Nodes of older builds ignore them and list all groups.
 	Only          []byte `protobuf:"bytes,2,opt,name=only,proto3" json:"only,omitempty"` // list only this group
 	NoGroups      bool   `protobuf:"varint,3,opt,name=no_groups,json=noGroups,proto3" json:"no_groups,omitempty"`
-	Own           bool   `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`      // for a gateway: list only the groups that it owns or has owned
-	Since         uint64 `protobuf:"fixed64,5,opt,name=since,proto3" json:"since,omitempty"` // edition of the last reply to this caller; groups that have not changed since then are omitted
-	Watch         bool   `protobuf:"varint,6,opt,name=watch,proto3" json:"watch,omitempty"`  // assign an edition (a version ID) to the reply; see StatusWatch
+	Own           bool   `protobuf:"varint,4,opt,name=own,proto3" json:"own,omitempty"`                                          // for a gateway: list only the groups that it owns or has owned
+	Since         uint64 `protobuf:"fixed64,5,opt,name=since,proto3" json:"since,omitempty"`                                     // edition of the last reply to this caller; groups that have not changed since then are omitted
+	Watch         bool   `protobuf:"varint,6,opt,name=watch,proto3" json:"watch,omitempty"`                                      // assign an edition (a version ID) to the reply; see StatusWatch
+	KnownMachines uint64 `protobuf:"varint,7,opt,name=known_machines,json=knownMachines,proto3" json:"known_machines,omitempty"` // a reply that has only changes omits the machine records up to this version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4018,6 +4027,13 @@ func (x *StatusRequest) GetWatch() bool {
 		return x.Watch
 	}
 	return false
+}
+
+func (x *StatusRequest) GetKnownMachines() uint64 {
+	if x != nil {
+		return x.KnownMachines
+	}
+	return 0
 }
 
 type GatewayReport struct {
@@ -4268,6 +4284,7 @@ type StatusReply struct {
 	AppliedIndex  uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	Edition       uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"` // version ID of this reply; 0: none was requested, or the node does not support editions
 	Changes       bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`  // groups lists only the groups that changed since the edition in StatusRequest.since
+	Hosts         []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`      // not for gateways
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4363,6 +4380,13 @@ func (x *StatusReply) GetChanges() bool {
 		return x.Changes
 	}
 	return false
+}
+
+func (x *StatusReply) GetHosts() []*HostRecord {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
 }
 
 type JoinRequest struct {
@@ -4666,7 +4690,7 @@ var File_provider_proto protoreflect.FileDescriptor
 
 const file_provider_proto_rawDesc = "" +
 	"\n" +
-	"\x0eprovider.proto\x12\aweir.v1\"c\n" +
+	"\x0eprovider.proto\x12\aweir.v1\x1a\x0finventory.proto\"c\n" +
 	"\x05Point\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +
 	"\btimeline\x18\x02 \x01(\fR\btimeline\x12\x10\n" +
@@ -4965,7 +4989,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x06growth\x18\x04 \x01(\x04R\x06growth\x12\x1f\n" +
 	"\vold_default\x18\x05 \x01(\bR\n" +
 	"oldDefault\x12\x18\n" +
-	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xb3\x05\n" +
+	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xe5\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -4990,7 +5014,8 @@ const file_provider_proto_rawDesc = "" +
 	"\thead_time\x183 \x01(\x03R\bheadTime\x12$\n" +
 	"\x05stuck\x18F \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12#\n" +
 	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\x12&\n" +
-	"\x04lost\x18H \x03(\v2\x12.weir.v1.LostRangeR\x04lost\"S\n" +
+	"\x04lost\x18H \x03(\v2\x12.weir.v1.LostRangeR\x04lost\x120\n" +
+	"\amachine\x18P \x01(\v2\x16.weir.v1.MachineRecordR\amachine\"S\n" +
 	"\tLostRange\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -5001,14 +5026,15 @@ const file_provider_proto_rawDesc = "" +
 	"\x06lag_ms\x18\x03 \x01(\x03H\x01R\x05lagMs\x88\x01\x01\x12,\n" +
 	"\x06policy\x18\x14 \x01(\v2\x14.weir.v1.GroupPolicyR\x06policyB\t\n" +
 	"\a_age_msB\t\n" +
-	"\a_lag_ms\"\xb0\x01\n" +
+	"\a_lag_ms\"\xd7\x01\n" +
 	"\rStatusRequest\x120\n" +
 	"\agateway\x18\x01 \x01(\v2\x16.weir.v1.GatewayReportR\agateway\x12\x12\n" +
 	"\x04only\x18\x02 \x01(\fR\x04only\x12\x1b\n" +
 	"\tno_groups\x18\x03 \x01(\bR\bnoGroups\x12\x10\n" +
 	"\x03own\x18\x04 \x01(\bR\x03own\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\x06R\x05since\x12\x14\n" +
-	"\x05watch\x18\x06 \x01(\bR\x05watch\"\xe1\x01\n" +
+	"\x05watch\x18\x06 \x01(\bR\x05watch\x12%\n" +
+	"\x0eknown_machines\x18\a \x01(\x04R\rknownMachines\"\xe1\x01\n" +
 	"\rGatewayReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
@@ -5028,7 +5054,7 @@ const file_provider_proto_rawDesc = "" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xac\x02\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xd7\x02\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -5038,7 +5064,9 @@ const file_provider_proto_rawDesc = "" +
 	"\x06groups\x18\x06 \x03(\v2\x14.weir.v1.GroupStatusR\x06groups\x12#\n" +
 	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\x12\x18\n" +
 	"\aedition\x18\b \x01(\x06R\aedition\x12\x18\n" +
-	"\achanges\x18\t \x01(\bR\achanges\"a\n" +
+	"\achanges\x18\t \x01(\bR\achanges\x12)\n" +
+	"\x05hosts\x18\n" +
+	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5054,13 +5082,15 @@ const file_provider_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\"8\n" +
 	"\x10FetchPackRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id2\x86\n" +
-	"\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id2\x97\v\n" +
 	"\bProvider\x12E\n" +
 	"\vOpenSession\x12\x1b.weir.v1.OpenSessionRequest\x1a\x19.weir.v1.OpenSessionReply\x12?\n" +
 	"\tHavePacks\x12\x19.weir.v1.HavePacksRequest\x1a\x17.weir.v1.HavePacksReply\x126\n" +
 	"\x06Commit\x12\x16.weir.v1.CommitRequest\x1a\x14.weir.v1.CommitReply\x12E\n" +
-	"\vDeleteGroup\x12\x1b.weir.v1.DeleteGroupRequest\x1a\x19.weir.v1.DeleteGroupReply\x126\n" +
+	"\vDeleteGroup\x12\x1b.weir.v1.DeleteGroupRequest\x1a\x19.weir.v1.DeleteGroupReply\x12K\n" +
+	"\rChangeMachine\x12\x1d.weir.v1.ChangeMachineRequest\x1a\x1b.weir.v1.ChangeMachineReply\x12B\n" +
+	"\n" +
+	"ChangeHost\x12\x1a.weir.v1.ChangeHostRequest\x1a\x18.weir.v1.ChangeHostReply\x126\n" +
 	"\x06Points\x12\x16.weir.v1.PointsRequest\x1a\x14.weir.v1.PointsReply\x12?\n" +
 	"\tNamePoint\x12\x19.weir.v1.NamePointRequest\x1a\x17.weir.v1.NamePointReply\x12H\n" +
 	"\fDeletePoints\x12\x1c.weir.v1.DeletePointsRequest\x1a\x1a.weir.v1.DeletePointsReply\x12H\n" +
@@ -5094,70 +5124,76 @@ func file_provider_proto_rawDescGZIP() []byte {
 
 var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 var file_provider_proto_goTypes = []any{
-	(*Point)(nil),               // 0: weir.v1.Point
-	(*PackRef)(nil),             // 1: weir.v1.PackRef
-	(*ClassCount)(nil),          // 2: weir.v1.ClassCount
-	(*VolumeState)(nil),         // 3: weir.v1.VolumeState
-	(*OpenSessionRequest)(nil),  // 4: weir.v1.OpenSessionRequest
-	(*Ballot)(nil),              // 5: weir.v1.Ballot
-	(*OpenSessionReply)(nil),    // 6: weir.v1.OpenSessionReply
-	(*Stuck)(nil),               // 7: weir.v1.Stuck
-	(*HavePacksRequest)(nil),    // 8: weir.v1.HavePacksRequest
-	(*HavePacksReply)(nil),      // 9: weir.v1.HavePacksReply
-	(*CommitRequest)(nil),       // 10: weir.v1.CommitRequest
-	(*CommitReply)(nil),         // 11: weir.v1.CommitReply
-	(*DeleteGroupRequest)(nil),  // 12: weir.v1.DeleteGroupRequest
-	(*DeleteGroupReply)(nil),    // 13: weir.v1.DeleteGroupReply
-	(*PointInfo)(nil),           // 14: weir.v1.PointInfo
-	(*PointsRequest)(nil),       // 15: weir.v1.PointsRequest
-	(*PointsReply)(nil),         // 16: weir.v1.PointsReply
-	(*NamePointRequest)(nil),    // 17: weir.v1.NamePointRequest
-	(*NamePointReply)(nil),      // 18: weir.v1.NamePointReply
-	(*DeletePointsRequest)(nil), // 19: weir.v1.DeletePointsRequest
-	(*DeletePointsReply)(nil),   // 20: weir.v1.DeletePointsReply
-	(*SetRetentionRequest)(nil), // 21: weir.v1.SetRetentionRequest
-	(*SetRetentionReply)(nil),   // 22: weir.v1.SetRetentionReply
-	(*ReadPointRequest)(nil),    // 23: weir.v1.ReadPointRequest
-	(*ReadPointReply)(nil),      // 24: weir.v1.ReadPointReply
-	(*Extent)(nil),              // 25: weir.v1.Extent
-	(*PointExtentsRequest)(nil), // 26: weir.v1.PointExtentsRequest
-	(*PointExtentsReply)(nil),   // 27: weir.v1.PointExtentsReply
-	(*LeavesRequest)(nil),       // 28: weir.v1.LeavesRequest
-	(*LeavesReply)(nil),         // 29: weir.v1.LeavesReply
-	(*WaitPointRequest)(nil),    // 30: weir.v1.WaitPointRequest
-	(*WaitPointReply)(nil),      // 31: weir.v1.WaitPointReply
-	(*ExplainPointRequest)(nil), // 32: weir.v1.ExplainPointRequest
-	(*ExplainedChunk)(nil),      // 33: weir.v1.ExplainedChunk
-	(*ExplainedTotal)(nil),      // 34: weir.v1.ExplainedTotal
-	(*ExplainPointReply)(nil),   // 35: weir.v1.ExplainPointReply
-	(*Disk)(nil),                // 36: weir.v1.Disk
-	(*DiskStatus)(nil),          // 37: weir.v1.DiskStatus
-	(*AddDiskRequest)(nil),      // 38: weir.v1.AddDiskRequest
-	(*AddDiskReply)(nil),        // 39: weir.v1.AddDiskReply
-	(*RemoveDiskRequest)(nil),   // 40: weir.v1.RemoveDiskRequest
-	(*RemoveDiskReply)(nil),     // 41: weir.v1.RemoveDiskReply
-	(*DisksRequest)(nil),        // 42: weir.v1.DisksRequest
-	(*Place)(nil),               // 43: weir.v1.Place
-	(*DisksReply)(nil),          // 44: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),   // 45: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),     // 46: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),          // 47: weir.v1.NodeStatus
-	(*Shortfall)(nil),           // 48: weir.v1.Shortfall
-	(*Kept)(nil),                // 49: weir.v1.Kept
-	(*GroupStatus)(nil),         // 50: weir.v1.GroupStatus
-	(*LostRange)(nil),           // 51: weir.v1.LostRange
-	(*Contact)(nil),             // 52: weir.v1.Contact
-	(*StatusRequest)(nil),       // 53: weir.v1.StatusRequest
-	(*GatewayReport)(nil),       // 54: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),         // 55: weir.v1.GroupPolicy
-	(*GroupLag)(nil),            // 56: weir.v1.GroupLag
-	(*StatusReply)(nil),         // 57: weir.v1.StatusReply
-	(*JoinRequest)(nil),         // 58: weir.v1.JoinRequest
-	(*JoinReply)(nil),           // 59: weir.v1.JoinReply
-	(*RemoveRequest)(nil),       // 60: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),         // 61: weir.v1.RemoveReply
-	(*PutPackReply)(nil),        // 62: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),    // 63: weir.v1.FetchPackRequest
+	(*Point)(nil),                // 0: weir.v1.Point
+	(*PackRef)(nil),              // 1: weir.v1.PackRef
+	(*ClassCount)(nil),           // 2: weir.v1.ClassCount
+	(*VolumeState)(nil),          // 3: weir.v1.VolumeState
+	(*OpenSessionRequest)(nil),   // 4: weir.v1.OpenSessionRequest
+	(*Ballot)(nil),               // 5: weir.v1.Ballot
+	(*OpenSessionReply)(nil),     // 6: weir.v1.OpenSessionReply
+	(*Stuck)(nil),                // 7: weir.v1.Stuck
+	(*HavePacksRequest)(nil),     // 8: weir.v1.HavePacksRequest
+	(*HavePacksReply)(nil),       // 9: weir.v1.HavePacksReply
+	(*CommitRequest)(nil),        // 10: weir.v1.CommitRequest
+	(*CommitReply)(nil),          // 11: weir.v1.CommitReply
+	(*DeleteGroupRequest)(nil),   // 12: weir.v1.DeleteGroupRequest
+	(*DeleteGroupReply)(nil),     // 13: weir.v1.DeleteGroupReply
+	(*PointInfo)(nil),            // 14: weir.v1.PointInfo
+	(*PointsRequest)(nil),        // 15: weir.v1.PointsRequest
+	(*PointsReply)(nil),          // 16: weir.v1.PointsReply
+	(*NamePointRequest)(nil),     // 17: weir.v1.NamePointRequest
+	(*NamePointReply)(nil),       // 18: weir.v1.NamePointReply
+	(*DeletePointsRequest)(nil),  // 19: weir.v1.DeletePointsRequest
+	(*DeletePointsReply)(nil),    // 20: weir.v1.DeletePointsReply
+	(*SetRetentionRequest)(nil),  // 21: weir.v1.SetRetentionRequest
+	(*SetRetentionReply)(nil),    // 22: weir.v1.SetRetentionReply
+	(*ReadPointRequest)(nil),     // 23: weir.v1.ReadPointRequest
+	(*ReadPointReply)(nil),       // 24: weir.v1.ReadPointReply
+	(*Extent)(nil),               // 25: weir.v1.Extent
+	(*PointExtentsRequest)(nil),  // 26: weir.v1.PointExtentsRequest
+	(*PointExtentsReply)(nil),    // 27: weir.v1.PointExtentsReply
+	(*LeavesRequest)(nil),        // 28: weir.v1.LeavesRequest
+	(*LeavesReply)(nil),          // 29: weir.v1.LeavesReply
+	(*WaitPointRequest)(nil),     // 30: weir.v1.WaitPointRequest
+	(*WaitPointReply)(nil),       // 31: weir.v1.WaitPointReply
+	(*ExplainPointRequest)(nil),  // 32: weir.v1.ExplainPointRequest
+	(*ExplainedChunk)(nil),       // 33: weir.v1.ExplainedChunk
+	(*ExplainedTotal)(nil),       // 34: weir.v1.ExplainedTotal
+	(*ExplainPointReply)(nil),    // 35: weir.v1.ExplainPointReply
+	(*Disk)(nil),                 // 36: weir.v1.Disk
+	(*DiskStatus)(nil),           // 37: weir.v1.DiskStatus
+	(*AddDiskRequest)(nil),       // 38: weir.v1.AddDiskRequest
+	(*AddDiskReply)(nil),         // 39: weir.v1.AddDiskReply
+	(*RemoveDiskRequest)(nil),    // 40: weir.v1.RemoveDiskRequest
+	(*RemoveDiskReply)(nil),      // 41: weir.v1.RemoveDiskReply
+	(*DisksRequest)(nil),         // 42: weir.v1.DisksRequest
+	(*Place)(nil),                // 43: weir.v1.Place
+	(*DisksReply)(nil),           // 44: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),    // 45: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),      // 46: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),           // 47: weir.v1.NodeStatus
+	(*Shortfall)(nil),            // 48: weir.v1.Shortfall
+	(*Kept)(nil),                 // 49: weir.v1.Kept
+	(*GroupStatus)(nil),          // 50: weir.v1.GroupStatus
+	(*LostRange)(nil),            // 51: weir.v1.LostRange
+	(*Contact)(nil),              // 52: weir.v1.Contact
+	(*StatusRequest)(nil),        // 53: weir.v1.StatusRequest
+	(*GatewayReport)(nil),        // 54: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),          // 55: weir.v1.GroupPolicy
+	(*GroupLag)(nil),             // 56: weir.v1.GroupLag
+	(*StatusReply)(nil),          // 57: weir.v1.StatusReply
+	(*JoinRequest)(nil),          // 58: weir.v1.JoinRequest
+	(*JoinReply)(nil),            // 59: weir.v1.JoinReply
+	(*RemoveRequest)(nil),        // 60: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),          // 61: weir.v1.RemoveReply
+	(*PutPackReply)(nil),         // 62: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),     // 63: weir.v1.FetchPackRequest
+	(*MachineRecord)(nil),        // 64: weir.v1.MachineRecord
+	(*HostRecord)(nil),           // 65: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil), // 66: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),    // 67: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),   // 68: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),      // 69: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -5213,57 +5249,63 @@ var file_provider_proto_depIdxs = []int32{
 	52, // 50: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
 	7,  // 51: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
 	51, // 52: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	55, // 53: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	54, // 54: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	56, // 55: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	55, // 56: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	47, // 57: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	50, // 58: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	4,  // 59: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 60: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 61: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 62: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	15, // 63: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 64: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 65: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	21, // 66: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	23, // 67: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	26, // 68: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	28, // 69: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	30, // 70: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	32, // 71: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	38, // 72: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	40, // 73: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	42, // 74: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	45, // 75: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	53, // 76: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	58, // 77: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	60, // 78: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 79: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 80: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 81: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 82: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	16, // 83: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 84: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 85: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	22, // 86: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	24, // 87: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	27, // 88: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	29, // 89: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	31, // 90: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	35, // 91: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	39, // 92: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	41, // 93: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	44, // 94: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	46, // 95: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	57, // 96: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	59, // 97: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	61, // 98: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	79, // [79:99] is the sub-list for method output_type
-	59, // [59:79] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	64, // 53: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	55, // 54: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	54, // 55: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	56, // 56: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	55, // 57: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	47, // 58: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	50, // 59: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	65, // 60: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	4,  // 61: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 62: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 63: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 64: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	66, // 65: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	67, // 66: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 67: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 68: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 69: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	21, // 70: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	23, // 71: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	26, // 72: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	28, // 73: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	30, // 74: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	32, // 75: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	38, // 76: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	40, // 77: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	42, // 78: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	45, // 79: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	53, // 80: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	58, // 81: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	60, // 82: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 83: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 84: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 85: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 86: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	68, // 87: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	69, // 88: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 89: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 90: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 91: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	22, // 92: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	24, // 93: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	27, // 94: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	29, // 95: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	31, // 96: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	35, // 97: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	39, // 98: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	41, // 99: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	44, // 100: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	46, // 101: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	57, // 102: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	59, // 103: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	61, // 104: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	83, // [83:105] is the sub-list for method output_type
+	61, // [61:83] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5271,6 +5313,7 @@ func file_provider_proto_init() {
 	if File_provider_proto != nil {
 		return
 	}
+	file_inventory_proto_init()
 	file_provider_proto_msgTypes[52].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

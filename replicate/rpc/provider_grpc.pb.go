@@ -22,26 +22,28 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Provider_OpenSession_FullMethodName  = "/weir.v1.Provider/OpenSession"
-	Provider_HavePacks_FullMethodName    = "/weir.v1.Provider/HavePacks"
-	Provider_Commit_FullMethodName       = "/weir.v1.Provider/Commit"
-	Provider_DeleteGroup_FullMethodName  = "/weir.v1.Provider/DeleteGroup"
-	Provider_Points_FullMethodName       = "/weir.v1.Provider/Points"
-	Provider_NamePoint_FullMethodName    = "/weir.v1.Provider/NamePoint"
-	Provider_DeletePoints_FullMethodName = "/weir.v1.Provider/DeletePoints"
-	Provider_SetRetention_FullMethodName = "/weir.v1.Provider/SetRetention"
-	Provider_ReadPoint_FullMethodName    = "/weir.v1.Provider/ReadPoint"
-	Provider_PointExtents_FullMethodName = "/weir.v1.Provider/PointExtents"
-	Provider_Leaves_FullMethodName       = "/weir.v1.Provider/Leaves"
-	Provider_WaitPoint_FullMethodName    = "/weir.v1.Provider/WaitPoint"
-	Provider_ExplainPoint_FullMethodName = "/weir.v1.Provider/ExplainPoint"
-	Provider_AddDisk_FullMethodName      = "/weir.v1.Provider/AddDisk"
-	Provider_RemoveDisk_FullMethodName   = "/weir.v1.Provider/RemoveDisk"
-	Provider_Disks_FullMethodName        = "/weir.v1.Provider/Disks"
-	Provider_VerifyDisk_FullMethodName   = "/weir.v1.Provider/VerifyDisk"
-	Provider_Status_FullMethodName       = "/weir.v1.Provider/Status"
-	Provider_Join_FullMethodName         = "/weir.v1.Provider/Join"
-	Provider_Remove_FullMethodName       = "/weir.v1.Provider/Remove"
+	Provider_OpenSession_FullMethodName   = "/weir.v1.Provider/OpenSession"
+	Provider_HavePacks_FullMethodName     = "/weir.v1.Provider/HavePacks"
+	Provider_Commit_FullMethodName        = "/weir.v1.Provider/Commit"
+	Provider_DeleteGroup_FullMethodName   = "/weir.v1.Provider/DeleteGroup"
+	Provider_ChangeMachine_FullMethodName = "/weir.v1.Provider/ChangeMachine"
+	Provider_ChangeHost_FullMethodName    = "/weir.v1.Provider/ChangeHost"
+	Provider_Points_FullMethodName        = "/weir.v1.Provider/Points"
+	Provider_NamePoint_FullMethodName     = "/weir.v1.Provider/NamePoint"
+	Provider_DeletePoints_FullMethodName  = "/weir.v1.Provider/DeletePoints"
+	Provider_SetRetention_FullMethodName  = "/weir.v1.Provider/SetRetention"
+	Provider_ReadPoint_FullMethodName     = "/weir.v1.Provider/ReadPoint"
+	Provider_PointExtents_FullMethodName  = "/weir.v1.Provider/PointExtents"
+	Provider_Leaves_FullMethodName        = "/weir.v1.Provider/Leaves"
+	Provider_WaitPoint_FullMethodName     = "/weir.v1.Provider/WaitPoint"
+	Provider_ExplainPoint_FullMethodName  = "/weir.v1.Provider/ExplainPoint"
+	Provider_AddDisk_FullMethodName       = "/weir.v1.Provider/AddDisk"
+	Provider_RemoveDisk_FullMethodName    = "/weir.v1.Provider/RemoveDisk"
+	Provider_Disks_FullMethodName         = "/weir.v1.Provider/Disks"
+	Provider_VerifyDisk_FullMethodName    = "/weir.v1.Provider/VerifyDisk"
+	Provider_Status_FullMethodName        = "/weir.v1.Provider/Status"
+	Provider_Join_FullMethodName          = "/weir.v1.Provider/Join"
+	Provider_Remove_FullMethodName        = "/weir.v1.Provider/Remove"
 )
 
 // ProviderClient is the client API for Provider service.
@@ -59,6 +61,11 @@ type ProviderClient interface {
 	// DeleteGroup permanently deletes a group and all its points. It refuses a group that has a lock, a pin or a standby disk. It is
 	// idempotent.
 	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupReply, error)
+	// ChangeMachine returns the leader's record of a group's machine, which has version 0 if there is none. A request that has a record
+	// first stores it, or fails with ErrExists if the record's version is not the current one.
+	ChangeMachine(ctx context.Context, in *ChangeMachineRequest, opts ...grpc.CallOption) (*ChangeMachineReply, error)
+	// ChangeHost does the same for the record of a host.
+	ChangeHost(ctx context.Context, in *ChangeHostRequest, opts ...grpc.CallOption) (*ChangeHostReply, error)
 	// Points lists a group's recovery points, oldest first. If they do not all fit in the reply, it returns the newest ones.
 	Points(ctx context.Context, in *PointsRequest, opts ...grpc.CallOption) (*PointsReply, error)
 	// NamePoint names a point, which makes it a snapshot. An empty name removes the name.
@@ -136,6 +143,26 @@ func (c *providerClient) DeleteGroup(ctx context.Context, in *DeleteGroupRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteGroupReply)
 	err := c.cc.Invoke(ctx, Provider_DeleteGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *providerClient) ChangeMachine(ctx context.Context, in *ChangeMachineRequest, opts ...grpc.CallOption) (*ChangeMachineReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeMachineReply)
+	err := c.cc.Invoke(ctx, Provider_ChangeMachine_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *providerClient) ChangeHost(ctx context.Context, in *ChangeHostRequest, opts ...grpc.CallOption) (*ChangeHostReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeHostReply)
+	err := c.cc.Invoke(ctx, Provider_ChangeHost_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -317,6 +344,11 @@ type ProviderServer interface {
 	// DeleteGroup permanently deletes a group and all its points. It refuses a group that has a lock, a pin or a standby disk. It is
 	// idempotent.
 	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupReply, error)
+	// ChangeMachine returns the leader's record of a group's machine, which has version 0 if there is none. A request that has a record
+	// first stores it, or fails with ErrExists if the record's version is not the current one.
+	ChangeMachine(context.Context, *ChangeMachineRequest) (*ChangeMachineReply, error)
+	// ChangeHost does the same for the record of a host.
+	ChangeHost(context.Context, *ChangeHostRequest) (*ChangeHostReply, error)
 	// Points lists a group's recovery points, oldest first. If they do not all fit in the reply, it returns the newest ones.
 	Points(context.Context, *PointsRequest) (*PointsReply, error)
 	// NamePoint names a point, which makes it a snapshot. An empty name removes the name.
@@ -371,6 +403,12 @@ func (UnimplementedProviderServer) Commit(context.Context, *CommitRequest) (*Com
 }
 func (UnimplementedProviderServer) DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method DeleteGroup not implemented")
+}
+func (UnimplementedProviderServer) ChangeMachine(context.Context, *ChangeMachineRequest) (*ChangeMachineReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ChangeMachine not implemented")
+}
+func (UnimplementedProviderServer) ChangeHost(context.Context, *ChangeHostRequest) (*ChangeHostReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ChangeHost not implemented")
 }
 func (UnimplementedProviderServer) Points(context.Context, *PointsRequest) (*PointsReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method Points not implemented")
@@ -509,6 +547,42 @@ func _Provider_DeleteGroup_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ProviderServer).DeleteGroup(ctx, req.(*DeleteGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Provider_ChangeMachine_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeMachineRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProviderServer).ChangeMachine(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Provider_ChangeMachine_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProviderServer).ChangeMachine(ctx, req.(*ChangeMachineRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Provider_ChangeHost_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeHostRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ProviderServer).ChangeHost(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Provider_ChangeHost_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ProviderServer).ChangeHost(ctx, req.(*ChangeHostRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -823,6 +897,14 @@ var Provider_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteGroup",
 			Handler:    _Provider_DeleteGroup_Handler,
+		},
+		{
+			MethodName: "ChangeMachine",
+			Handler:    _Provider_ChangeMachine_Handler,
+		},
+		{
+			MethodName: "ChangeHost",
+			Handler:    _Provider_ChangeHost_Handler,
 		},
 		{
 			MethodName: "Points",

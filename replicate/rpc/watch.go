@@ -19,9 +19,18 @@ type StatusWatch struct {
 func (w *StatusWatch) Status(ctx context.Context, c ProviderClient, q *StatusRequest) (*StatusReply, error) {
 	q = proto.CloneOf(q)
 	q.Watch, q.Since = true, w.groups.version
+	machines := map[string]*MachineRecord{}
+	for _, g := range w.groups.items {
+		machines[string(g.GetGroup())], q.KnownMachines = g.GetMachine(), max(q.KnownMachines, g.GetMachine().GetVersion())
+	}
 	r, err := c.Status(ctx, q)
 	if err != nil {
 		return nil, err
+	}
+	for _, g := range r.Groups {
+		if r.Changes && g.Machine == nil {
+			g.Machine = machines[string(g.GetGroup())]
+		}
 	}
 	r.Groups, r.Changes = w.groups.take(r.Groups, r.Edition, r.Changes, (*GroupStatus).GetGroup), false
 	return r, nil

@@ -33,6 +33,7 @@ type SessionService struct {
 	log     *slog.Logger
 
 	ownership groupLocks // held from checking a group's owner until the change of owner is applied
+	naming    sync.Mutex // held from choosing the name of a machine until it is applied; taken after ownership
 }
 
 // NewSessionService returns a new SessionService.
@@ -95,7 +96,7 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 	if err := s.checkRestore(cmd.Group, r); err != nil {
 		return meta.Result{}, err
 	}
-	return s.raft.Propose(cmd)
+	return s.proposeSession(ctx, cmd, r)
 }
 
 // checkOwner returns rpc.ErrOwned if the group belongs to a different gateway than the one that the caller wants to take it

@@ -19,6 +19,11 @@ type Mover interface {
 	MovePlan(ctx context.Context, r *rpc.MovePlanRequest) (*rpc.MovePlanReply, error)
 }
 
+// Failbacks coordinates the gateways that take part in failbacks.
+type Failbacks interface {
+	ExchangeFailbacks(ctx context.Context, r *rpc.ExchangeFailbacksRequest) (*rpc.ExchangeFailbacksReply, error)
+}
+
 // Service implements rpc.PlansServer.
 type Service struct {
 	rpc.UnsafePlansServer
@@ -26,6 +31,8 @@ type Service struct {
 	levels *members.Levels
 	peers  *port.Peers
 	mover  Mover
+
+	Failbacks Failbacks // set before the first call; nil if this node runs no plans
 }
 
 // New returns a Service. mover is nil if this node runs no plans.
@@ -95,4 +102,12 @@ func (s *Service) MovePlan(ctx context.Context, r *rpc.MovePlanRequest) (*rpc.Mo
 	return port.Call(ctx, s.peers, node.Address, func(ctx context.Context, cc grpc.ClientConnInterface) (*rpc.MovePlanReply, error) {
 		return rpc.NewPlansClient(cc).MovePlan(ctx, r)
 	})
+}
+
+// ExchangeFailbacks implements rpc.PlansServer.
+func (s *Service) ExchangeFailbacks(ctx context.Context, r *rpc.ExchangeFailbacksRequest) (*rpc.ExchangeFailbacksReply, error) {
+	if s.Failbacks == nil {
+		return &rpc.ExchangeFailbacksReply{}, nil
+	}
+	return s.Failbacks.ExchangeFailbacks(ctx, r)
 }
