@@ -2,13 +2,14 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Called reports whether name is the group's name, its UUID, or GATEWAY/NAME.
+// Called reports whether name is the group's name, its UUID, GATEWAY/NAME, or the name of its machine.
 func (g Group) Called(name string) bool {
-	return name == g.Name || name == g.ID || name == g.FullName()
+	return name == g.Name || name == g.ID || name == g.FullName() || name != "" && name == g.Machine
 }
 
 // Group returns the group with the given name. It returns ErrNotFound if there is none, and ErrConflict if there are several, which
@@ -19,6 +20,11 @@ func (s Status) Group(name string) (Group, error) {
 		if g.Called(name) {
 			found = append(found, g)
 		}
+	}
+	if own := slices.DeleteFunc(slices.Clone(found), func(g Group) bool { return g.Machine != name }); len(own) == 1 && s.Role == RoleProvider {
+		found = own
+	} else if i := slices.IndexFunc(found, func(g Group) bool { return g.Gateway == nil && g.Name == name }); i >= 0 {
+		found = found[i : i+1] // a gateway's own names take precedence
 	}
 	switch len(found) {
 	case 0:

@@ -78,7 +78,7 @@ func (s Status) Glances() []Glance {
 	}
 	for i := range all {
 		all[i].Standing, all[i].Why = all[i].standing(notes[i])
-		if p := all[i].Protection; p != nil && p.Unprotected() && all[i].Standing != NeedsPerson {
+		if p := all[i].Protection; p != nil && (p.Unprotected() || p.State == ProtectionFailing) && all[i].Standing != NeedsPerson {
 			all[i].Standing, all[i].Why = NeedsPerson, cmp.Or(p.Reason, all[i].Why, "its machine is not protected")
 		}
 	}

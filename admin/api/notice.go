@@ -18,7 +18,7 @@ var consequences = map[string][]string{
 	FaultNodeFull:     {RuleCapacity, FaultNodeLacks, RuleLag, RuleLogBudget},
 	RuleCertificate:   {RuleProviders, RuleLag, RuleLogBudget},
 	RuleProviders:     {RuleLag, RuleLogBudget, RuleSchedule, RuleWitness},
-	RuleGatewaySilent: {RuleLag},
+	RuleGatewaySilent: {RuleLag, RulePlanNotReady},
 	RuleMachine:       {RuleLag},
 	RuleQuota:         {RuleLockedQuota, RuleLag, RuleLogBudget},
 	RuleReadOnly:      {RuleUnprotected, RuleLag, RuleLogBudget},

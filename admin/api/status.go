@@ -61,6 +61,8 @@ type Status struct {
 	Plans []PlanSummary `json:"plans,omitempty" doc:"at a provider: the recovery plans"`
 	Pair  *Pair         `json:"pair,omitempty" doc:"at a gateway that belongs to a pair"`
 
+	SiteRisk *Health `json:"site_risk,omitempty" doc:"at a provider: the loss of a source site would end the cluster's majority"`
+
 	UnprotectedVMs []UnprotectedVM `json:"unprotected_vms,omitempty" doc:"at a gateway that protects VMs of libvirt: the other VMs"`
 }
 

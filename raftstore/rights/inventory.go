@@ -50,7 +50,7 @@ func mayChangeMachine(s *meta.State, c Call) error {
 	allowed.SetSighting(name, "", nil)
 	asked.SetSighting(name, "", nil)
 	atHome := old.GetHome() == nil || old.GetHome().GetGateway() == name
-	if next.GetLive() == nil && atHome { // the place stays in the record as a former one
+	if next.GetLive() == nil && (atHome || g.GatewayName == name) { // the place stays in the record as a former one
 		allowed.Live = nil
 	}
 	if g.GatewayName == name {
@@ -58,7 +58,7 @@ func mayChangeMachine(s *meta.State, c Call) error {
 		if p := next.GetProtector(); p == "" || p == name {
 			allowed.Protector = p
 		}
-		if next.GetHome().GetGateway() == name && (atHome || old.GetLive() == nil) {
+		if next.GetHome().GetGateway() == name && (atHome || next.GetLive() == nil) {
 			allowed.Home, allowed.Identity = next.GetHome(), next.GetIdentity()
 		}
 	}

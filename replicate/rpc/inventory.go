@@ -4,10 +4,11 @@ import "slices"
 
 // The values of Sighting.State.
 const (
-	SightingRunning = "running"
-	SightingPaused  = "paused"
-	SightingOff     = "off"
-	SightingLeft    = "left" // the machine was migrated away from the gateway's host
+	SightingProtected = "protected" // the gateway protects this copy
+	SightingRunning   = "running"   // a copy that nobody protects is running
+	SightingPaused    = "paused"    // such a copy is paused
+	SightingOff       = "off"
+	SightingLeft      = "left" // the machine was migrated away from the gateway's host
 )
 
 // SightingBy returns the sighting of a gateway, or nil. m may be nil.

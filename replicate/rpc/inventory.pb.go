@@ -249,7 +249,7 @@ type MachineRecord struct {
 	Home          *MachineHome           `protobuf:"bytes,5,opt,name=home,proto3" json:"home,omitempty"`
 	Live          *MachinePlace          `protobuf:"bytes,6,opt,name=live,proto3" json:"live,omitempty"`                       // absent: the machine is at home
 	Former        []*MachinePlace        `protobuf:"bytes,7,rep,name=former,proto3" json:"former,omitempty"`                   // earlier live places, at which it must no longer run; the cluster adds them
-	Protector     string                 `protobuf:"bytes,8,opt,name=protector,proto3" json:"protector,omitempty"`             // the gateway that has committed a round and expects more; empty: none
+	Protector     string                 `protobuf:"bytes,8,opt,name=protector,proto3" json:"protector,omitempty"`             // the gateway that receives its rounds; empty: none
 	EveryMs       int64                  `protobuf:"varint,9,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"` // interval between rounds
 	Compared      int64                  `protobuf:"varint,10,opt,name=compared,proto3" json:"compared,omitempty"`             // every block was compared at this time or later, Unix nanoseconds; 0: not yet
 	Sightings     []*Sighting            `protobuf:"bytes,11,rep,name=sightings,proto3" json:"sightings,omitempty"`
@@ -460,9 +460,10 @@ type MachinePlace struct {
 	Point         *StartPoint            `protobuf:"bytes,5,opt,name=point,proto3" json:"point,omitempty"`
 	Disks         []*MachineDisk         `protobuf:"bytes,6,rep,name=disks,proto3" json:"disks,omitempty"` // the released standby disks, and the disks that the clone fills
 	Clone         string                 `protobuf:"bytes,7,opt,name=clone,proto3" json:"clone,omitempty"`
-	Hypervisor    string                 `protobuf:"bytes,8,opt,name=hypervisor,proto3" json:"hypervisor,omitempty"` // a name in the node's setting hypervisors; this and the next two are set if a plan has started the machine
+	Hypervisor    string                 `protobuf:"bytes,8,opt,name=hypervisor,proto3" json:"hypervisor,omitempty"` // a name in the node's setting hypervisors; this and the next three are set if a plan has started the machine
 	Libvirt       string                 `protobuf:"bytes,9,opt,name=libvirt,proto3" json:"libvirt,omitempty"`
 	Domain        string                 `protobuf:"bytes,10,opt,name=domain,proto3" json:"domain,omitempty"`
+	Run           string                 `protobuf:"bytes,12,opt,name=run,proto3" json:"run,omitempty"`          // ID of the run whose mark the domain has
 	Running       bool                   `protobuf:"varint,11,opt,name=running,proto3" json:"running,omitempty"` // when the node last looked, a machine was using the disks or the clone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -564,6 +565,13 @@ func (x *MachinePlace) GetLibvirt() string {
 func (x *MachinePlace) GetDomain() string {
 	if x != nil {
 		return x.Domain
+	}
+	return ""
+}
+
+func (x *MachinePlace) GetRun() string {
+	if x != nil {
+		return x.Run
 	}
 	return ""
 }
@@ -724,7 +732,7 @@ func (x *MachineDisk) GetNode() string {
 type Sighting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`  // running, paused, off or left
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`  // protected, running, paused, off or left
 	Note          []byte                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`    // for the other gateways of the site
 	Since         int64                  `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"` // when the state last changed, Unix nanoseconds; the cluster sets it
 	unknownFields protoimpl.UnknownFields
@@ -979,7 +987,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\alibvirt\x18\x03 \x01(\tR\alibvirt\x12\x16\n" +
 	"\x06domain\x18\x04 \x01(\tR\x06domain\x12\x1c\n" +
 	"\tautostart\x18\x05 \x01(\bR\tautostart\x12*\n" +
-	"\x05disks\x18\x06 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\"\xbf\x02\n" +
+	"\x05disks\x18\x06 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\"\xd1\x02\n" +
 	"\fMachinePlace\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
@@ -993,7 +1001,8 @@ const file_inventory_proto_rawDesc = "" +
 	"hypervisor\x12\x18\n" +
 	"\alibvirt\x18\t \x01(\tR\alibvirt\x12\x16\n" +
 	"\x06domain\x18\n" +
-	" \x01(\tR\x06domain\x12\x18\n" +
+	" \x01(\tR\x06domain\x12\x10\n" +
+	"\x03run\x18\f \x01(\tR\x03run\x12\x18\n" +
 	"\arunning\x18\v \x01(\bR\arunning\"~\n" +
 	"\n" +
 	"StartPoint\x12\x1a\n" +

@@ -72,7 +72,7 @@ func SamePlace(a, b *rpc.MachinePlace) bool {
 // dateSightings checks the sightings of next, and sets their times.
 func dateSightings(old, next *rpc.MachineRecord, now time.Time) error {
 	for _, seen := range next.Sightings {
-		known := slices.Contains([]string{rpc.SightingRunning, rpc.SightingPaused, rpc.SightingOff, rpc.SightingLeft}, seen.GetState())
+		known := slices.Contains([]string{rpc.SightingProtected, rpc.SightingRunning, rpc.SightingPaused, rpc.SightingOff, rpc.SightingLeft}, seen.GetState())
 		if !known || len(seen.GetNote()) > noteMax || next.SightingBy(seen.GetGateway()) != seen {
 			return fmt.Errorf("%w: the sighting by gateway %.64q is repeated, too long, or has an unknown state", rpc.ErrBadRequest, seen.GetGateway())
 		}

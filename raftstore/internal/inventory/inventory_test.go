@@ -135,7 +135,7 @@ func TestWhatAGatewayMayChange(t *testing.T) {
 		"a former owner's round":   {"a", func(m record) { m.Protector = "a" }, rpc.ErrDenied},
 		"the home, while away":     {"dr", func(m record) { m.Home.Gateway = "dr" }, rpc.ErrDenied},
 		"the live place":           {"a", func(m record) { m.Live.Running = false }, rpc.ErrDenied},
-		"a return by another":      {"dr", func(m record) { m.Live = nil }, rpc.ErrDenied},
+		"a return by another":      {"b", func(m record) { m.Live = nil }, rpc.ErrDenied},
 		"the name":                 {"dr", func(m record) { m.Name = "db" }, rpc.ErrDenied},
 		"an outdated version":      {"b", func(m record) { m.Version, m.Live = 1, nil }, rpc.ErrExists},
 		"a version that is to be":  {"b", func(m record) { m.Version, m.Live = m.Version+1, nil }, rpc.ErrExists},
@@ -187,7 +187,7 @@ func TestRecordSurvivesTheLossOfRaft(t *testing.T) {
 	}
 	outdated := stored(l.GroupMetadata(), nil)
 	l.failOver()
-	commit := &chain.Commit{Group: l.web, Timeline: ident.TimelineID{UUID: idOf("t")}, First: 1, End: 1}
+	commit := &chain.Commit{Group: l.web, Timeline: ident.Timeline{UUID: idOf("t")}, First: 1, End: 1}
 	for name, in := range map[string]meta.RecoveryInput{
 		"the node's notes": {Saved: stored(l.GroupMetadata(), nil)},
 		"the bucket":       {Manifests: stored(l.ExtractGroup(l.web)), Saved: outdated},

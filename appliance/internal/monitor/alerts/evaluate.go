@@ -70,6 +70,9 @@ func Evaluate(f *Facts) (out []Observation) {
 		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
 	out = slices.Concat(out, observeProviders(&f.Status), observeGateways(f.Status.Groups, f.Status.Plans), observePair(f.Status.Pair))
+	if h := f.Status.SiteRisk; h != nil {
+		see(h.Rule, "cluster", 1, h.Action, "%s", h.Reason)
+	}
 	health := observeGroupHealth(&f.Status, out)
 	if len(health) == 0 {
 		health = append(health, observeHealth(&f.Status, out))
@@ -108,6 +111,9 @@ func observeRecovery(g api.Group) (out []Observation) {
 	case r.Rule == RuleUnprotected && g.Replication == "fenced" && !g.Moved: // RuleReadOnly reports the failover
 	case r.Rule == RuleUnprotected, r.Rule == RuleStandbyMissing:
 		out = append(out, Observation{r.Rule, subject, 1, r.Reason, r.Action})
+	case r.Rule == api.RuleTwoCopies:
+		out = append(out, Observation{r.Rule, subject, 1, r.Reason, r.Action})
+		fallthrough
 	case r.AtRisk(), r.State == api.RecoveryUnknown, r.State == "": // another problem may hide these two
 		out = append(out, unknownValue(RuleUnprotected, subject), unknownValue(RuleStandbyMissing, subject))
 	}

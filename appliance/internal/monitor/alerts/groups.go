@@ -17,7 +17,7 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	return func(a *Alert) string {
 		switch a.Rule.Name {
 		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockedQuota, RuleProviders, RuleGatewaySilent, RuleMachine, RuleUnprotected,
-			RuleStandbyMissing, RuleSchedule, RuleHealth:
+			RuleStandbyMissing, RuleSchedule, api.RuleTwoCopies, RuleHealth:
 			return groups[a.Subject]
 		case RuleScrambled, RuleMismatch:
 			return volumes[a.Subject]

@@ -77,6 +77,9 @@ var defaults = []Rule{
 	{RuleProviders, "error", 0, 0, "", 20 * time.Second, "no provider node is reachable, so new writes have no second copy", ""},
 	{RuleGatewaySilent, "error", 0, 0, "", 25 * time.Second, "a gateway is unreachable, or has been stopped for a day", ""},
 	{RuleMachine, "warning", 0, 0, "", time.Minute, "the rounds of a protected machine fail, its protector is unreachable, or it reports a problem", ""},
+	// A live migration and a failback each have two copies for some seconds.
+	{api.RuleTwoCopies, "error", 0, 0, "", 15 * time.Second, "a copy of a machine is running or paused outside its live place", ""},
+	{api.RuleSiteMajority, "warning", 0, 0, "", 5 * time.Minute, "the loss of the source site would end the cluster's majority", ""},
 	{RuleUnprotected, "warning", 0, 0, "", 5 * time.Minute, "a group was cut over or failed over and is not protected again, is not replicated, or is in a first sync", ""},
 	{RuleStandbyMissing, "warning", 0, 0, "", 5 * time.Minute, "a volume that should have a standby disk has none", ""},
 	{RuleSchedule, "warning", 0, 0, "", 5 * time.Minute, "a snapshot schedule cannot create its snapshot", ""},

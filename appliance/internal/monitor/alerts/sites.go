@@ -18,7 +18,7 @@ func unknownValue(rule, subject string) Observation {
 // needCluster lists the rules that cannot be evaluated without a response from the cluster.
 var needCluster = []string{
 	RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleNodeLacks, RuleBucket, RuleQuota, RuleLockedQuota, RuleGatewaySilent,
-	RuleStandbyMissing,
+	RuleStandbyMissing, api.RuleTwoCopies, api.RuleSiteMajority,
 }
 
 // observeProviders returns the observations for an outage in which no provider node is reachable.
@@ -108,11 +108,14 @@ func observeHealth(st *api.Status, others []Observation) Observation {
 	return Observation{RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
 }
 
+// aboutRecovery lists the rules whose alerts must not hide a fault of a component.
+var aboutRecovery = []string{RuleLag, RuleUnprotected, RuleStandbyMissing, RuleSchedule, api.RuleTwoCopies, api.RuleSiteMajority, api.RuleDrillFailed}
+
 // isExplained reports whether one of the other observations may already explain the degraded state h.
 func isExplained(h api.Health, others []Observation) bool {
 	return h.State == api.HealthDegraded && slices.ContainsFunc(defaults, func(r Rule) bool {
 		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
-		if r.Name == RuleLag || r.Name == RuleUnprotected || r.Name == RuleStandbyMissing || r.Name == RuleSchedule { // these must not hide a fault of a component
+		if slices.Contains(aboutRecovery, r.Name) {
 			return h.Rule == r.Name
 		}
 		return (r.Limit == 0 || r.Name == RuleQuota) && slices.ContainsFunc(others, wrong)
