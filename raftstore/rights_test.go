@@ -137,6 +137,9 @@ func (e *estate) requests() map[string]any {
 		"Provider/Leaves":       &rpc.LeavesRequest{Point: point, Volume: volume},
 		"Provider/WaitPoint":    &rpc.WaitPointRequest{Point: point},
 		"Provider/ExplainPoint": &rpc.ExplainPointRequest{Point: point},
+		"Blocks/CompareBlocks":  &rpc.CompareBlocksRequest{Point: point},
+		"Blocks/ReadBlocks":     &rpc.ReadBlocksRequest{Point: point},
+		"Blocks/ChangedBlocks":  &rpc.ChangedBlocksRequest{Point: point},
 		"Provider/NamePoint":    &rpc.NamePointRequest{Point: point},
 		"Provider/DeletePoints": &rpc.DeletePointsRequest{Points: []*rpc.Point{{Group: volume}, point}},
 		"Provider/SetRetention": &rpc.SetRetentionRequest{Group: group, KeepLast: 1},
@@ -200,7 +203,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	e := newEstate(t)
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
 	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FetchPack Points ReadPoint PointExtents Leaves WaitPoint ExplainPoint Rule Machine Pins
-		Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans`)
+		CompareBlocks ReadBlocks ChangedBlocks Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans`)
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(silent, path.Base(method)) || rights.Methods[method].Audit == rights.WhenChanged {
 			continue

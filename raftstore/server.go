@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/peer"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -107,6 +108,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		rpc.UnsafeWitnessServer
 		*commit.SessionService
 	}{nil, s.sessions})
+	rpc.RegisterBlocksServer(n.server, blocksync.Server{Points: s.reads})
 	rpc.RegisterLendingServer(n.server, s.lending)
 	rpc.RegisterBulkServer(n.server, s.packs)
 	rpc.RegisterRightsServer(n.server, m.Rights)
