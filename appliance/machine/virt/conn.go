@@ -52,10 +52,13 @@ func (c *Conn) Do(ctx context.Context, calls func(*libvirt.Libvirt) error) error
 	}
 	stop := context.AfterFunc(ctx, c.Close)
 	err := calls(c.client)
-	if !stop() && err != nil {
-		return fmt.Errorf("waiting for libvirt: %w", ctx.Err())
+	switch {
+	case stop() || err == nil:
+		return err
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return fmt.Errorf("libvirt does not answer (%w); if virsh hangs too, restart libvirtd, which leaves the VMs running", ctx.Err())
 	}
-	return err
+	return fmt.Errorf("waiting for libvirt: %w", ctx.Err())
 }
 
 // Disconnect is like Close, but first informs the daemon, which otherwise logs an error.
