@@ -296,7 +296,7 @@ func (w *world) killQEMU() {
 	w.start()
 	w.guest.suspend()
 	w.must(syscall.Kill(w.host.PID(w.t, w.domain.Name), syscall.SIGKILL))
-	testenv.Until(w.t, "libvirt reports the VM as shut off", func() bool { return w.virsh("domstate") == "shut off" })
+	testenv.Until(w.t, "libvirt reports the VM as shut off", func() bool { return w.virshAsQEMUEnds("domstate") == "shut off" })
 	w.running, w.unclear = false, true
 }
 

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -216,7 +217,12 @@ func (w *world) virsh(command string, args ...string) string {
 	out, err := w.host.TryVirsh(args...)
 	if err != nil && needsPause[command] && !*unprotected {
 		w.t.Log("  pausing the protection after:", err)
+		started := slices.Contains(args, "--wait") && !strings.Contains(err.Error(), "error:")
 		err = w.whilePaused(func() error {
+			if started {
+				w.finishBlockJob(slices.Contains(args, "--pivot"))
+				return nil
+			}
 			out, err = w.host.TryVirsh(args...)
 			return err
 		})
@@ -257,7 +263,8 @@ func (w *world) start() {
 func (w *world) stop() {
 	if w.running {
 		w.guest.suspend()
-		w.virsh("destroy", "--graceful")
+		w.t.Log("  virsh destroy --graceful")
+		w.virshAsQEMUEnds("destroy", "--graceful")
 		w.running = false
 	}
 }
