@@ -1,0 +1,182 @@
+package vmrestore
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// withLibvirt runs calls on a new connection, because libvirt may be restarted during a restore.
+func (t Target) withLibvirt(ctx context.Context, calls func(*libvirt.Libvirt) error) error {
+	conn, err := virt.Connect(ctx, t.Libvirt)
+	if err != nil {
+		return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
+	}
+	defer conn.Disconnect()
+	return conn.Do(ctx, calls)
+}
+
+// withDomain is like withLibvirt, and passes the present state of the domain.
+func (t Target) withDomain(ctx context.Context, calls func(*libvirt.Libvirt, domain) error) error {
+	return t.withLibvirt(ctx, func(l *libvirt.Libvirt) error {
+		d, err := readDomain(l, t.UUID)
+		if err != nil {
+			return err
+		}
+		return calls(l, d)
+	})
+}
+
+// domain is a domain at one time.
+type domain struct {
+	handle  libvirt.Domain
+	state   libvirt.DomainState
+	reason  int32
+	text    string  // the persistent definition; empty if the domain does not exist
+	root    *node   // the same without the guard
+	guarded []*node // the disks that have the guard
+}
+
+func readDomain(l *libvirt.Libvirt, uuid string) (domain, error) {
+	id, err := hex.DecodeString(uuid)
+	if err != nil || len(id) != libvirt.UUIDBuflen {
+		return domain{}, fmt.Errorf("%w: %q is not the UUID of a domain", api.ErrInvalid, uuid)
+	}
+	handle, err := l.DomainLookupByUUID(libvirt.UUID(id))
+	if virt.HasCode(err, libvirt.ErrNoDomain) {
+		return domain{state: libvirt.DomainShutoff}, nil
+	} else if err != nil {
+		return domain{}, err
+	}
+	state, reason, err := l.DomainGetState(handle, 0)
+	if err != nil {
+		return domain{}, err
+	}
+	d, err := readDefinition(l, handle, libvirt.DomainXMLInactive|libvirt.DomainXMLSecure) // with the passwords of its displays
+	d.state, d.reason = libvirt.DomainState(state), reason
+	return d, err
+}
+
+func readDefinition(l *libvirt.Libvirt, handle libvirt.Domain, flags libvirt.DomainXMLFlags) (d domain, err error) {
+	d.handle = handle
+	d.text, err = l.DomainGetXMLDesc(handle, flags)
+	if err == nil {
+		d.root, err = parseXML(d.text)
+	}
+	for _, x := range d.root.all("devices", "disk") {
+		if setGuard(x, "") {
+			d.guarded = append(d.guarded, x)
+		}
+	}
+	return d, err
+}
+
+func (d domain) running() bool { return d.state != libvirt.DomainShutoff }
+
+// storageElements returns the drives, followed by the UEFI variables.
+func (d domain) storageElements() []*node {
+	return append(d.root.all("devices", "disk"), d.root.all("os", "nvram")...)
+}
+
+func isRemovable(x *node) bool { return x.attr("device") == "cdrom" || x.attr("device") == "floppy" }
+
+// storageOf describes one of the storageElements.
+func storageOf(l *libvirt.Libvirt, x *node) vm.Storage {
+	s, err := vm.ParseStorage(x.String())
+	if err == nil && x.attr("type") == "volume" {
+		s.Path, err = volumePath(l, x.find("source"))
+	}
+	if err != nil {
+		s.Opaque = err.Error()
+	}
+	return s
+}
+
+func volumePath(l *libvirt.Libvirt, source *node) (string, error) {
+	pool, err := l.StoragePoolLookupByName(source.attr("pool"))
+	if err != nil {
+		return "", err
+	}
+	volume, err := l.StorageVolLookupByName(pool, source.attr("volume"))
+	if err != nil {
+		return "", err
+	}
+	return l.StorageVolGetPath(volume)
+}
+
+// setGuard replaces the guard of a disk with suffix, and reports whether it had one.
+func setGuard(disk *node, suffix string) (had bool) {
+	for _, source := range disk.all("source") {
+		for i, a := range source.attrs {
+			if slices.Contains([]string{"file", "dev", "volume"}, a.name) {
+				plain, found := strings.CutSuffix(a.value, vm.GuardSuffix)
+				source.attrs[i].value, had = plain+suffix, had || found
+			}
+		}
+	}
+	return had
+}
+
+// define stores a definition durably. libvirt syncs the file, but not the rename that publishes it. On a journaling file system, the
+// sync of a second definition commits the rename of the first.
+func define(l *libvirt.Libvirt, text string) error {
+	for range 2 {
+		if _, err := l.DomainDefineXMLFlags(text, 0); err != nil {
+			return fmt.Errorf("defining the VM: %w", err)
+		}
+	}
+	return nil
+}
+
+// Guarded reports whether the domain exists and has the guard.
+func Guarded(ctx context.Context, t Target) (guarded bool, err error) {
+	err = t.withDomain(ctx, func(_ *libvirt.Libvirt, d domain) error {
+		guarded = len(d.guarded) > 0
+		return nil
+	})
+	return guarded, err
+}
+
+// Release removes the guard, if there is one. The latest Sync must have succeeded.
+func Release(ctx context.Context, t Target) error {
+	return t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
+		if len(d.guarded) == 0 {
+			return nil
+		}
+		return define(l, d.root.String())
+	})
+}
+
+// Stop asks the guest to shut down, and powers the VM off if it has not done so after patience. A paused VM is powered off at once.
+func Stop(ctx context.Context, t Target, patience time.Duration) error {
+	const poll = 250 * time.Millisecond
+	for giveUp, asked, off := time.Now().Add(patience), false, false; ; asked = true {
+		err := t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
+			switch {
+			case !d.running():
+				off = true
+			case d.state != libvirt.DomainRunning && d.state != libvirt.DomainShutdown, time.Now().After(giveUp):
+				return l.DomainDestroy(d.handle)
+			case !asked:
+				_ = l.DomainShutdown(d.handle) // a guest that cannot be asked is powered off later
+			}
+			return nil
+		})
+		if off || err != nil && !virt.HasCode(err, libvirt.ErrOperationInvalid) { // it has stopped meanwhile
+			return err
+		}
+		if err := backoff.Sleep(ctx, poll); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package vmrestore
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Point is a machine at a recovery point.
+type Point struct {
+	Conn       grpc.ClientConnInterface // to the provider cluster
+	ID         *rpc.Point
+	Definition api.MachineDefinition // needed only to create the domain or a disk
+	Disks      []Disk
+}
+
+// Disk is a disk at a recovery point.
+type Disk struct {
+	Name   string // its target in the domain, such as vda, or vm.NVRAMDisk
+	Volume *rpc.VolumeState
+	Near   blocksync.Reader // optional local content, which is used where its hashes match
+}
+
+// NewPoint returns the machine at the point that info describes. definition is the stored form of its hardware, and may be empty.
+func NewPoint(conn grpc.ClientConnInterface, info *rpc.PointInfo, machine string, definition []byte) (p Point, err error) {
+	p.Conn, p.ID = conn, info.GetPoint()
+	if len(definition) > 0 {
+		if p.Definition, err = machinedef.Decode(definition); err != nil {
+			return p, err
+		}
+	}
+	for _, v := range info.GetVolumes() {
+		name := strings.TrimPrefix(v.GetName(), api.MachineVolume(machine, ""))
+		// The volume of a disk that was removed from the machine stays in later points.
+		attached := len(p.Definition.Disks) == 0 || name == vm.NVRAMDisk ||
+			slices.ContainsFunc(p.Definition.Disks, func(d api.MachineDisk) bool { return d.Volume == v.GetName() })
+		switch {
+		case ident.IsIncoming(v.GetName()) || !attached:
+		case v.GetPartial():
+			return p, api.Advise(fmt.Errorf("%w: the first copy of disk %s was not complete at point %d", api.ErrConflict, name, p.ID.GetEnd()), "choose a later point")
+		default:
+			p.Disks = append(p.Disks, Disk{Name: name, Volume: v})
+		}
+	}
+	return p, nil
+}
+
+// Target is the domain to restore.
+type Target struct {
+	Libvirt   string   `json:"libvirt"`             // URI of the daemon
+	UUID      string   `json:"uuid"`                // 32 hexadecimal digits; the domain is found by it, or created with it
+	Name      string   `json:"name"`                // for a domain that must be created
+	Directory string   `json:"directory,omitempty"` // for new images; by default that of the first disk, or else libvirt's pool "default"
+	Exclude   []string `json:"exclude,omitempty"`   // the disks that are left as they are
+	CopyOf    string   `json:"copy_of,omitempty"`   // UUID of the original, if the domain is a copy beside it
+}

@@ -1,0 +1,122 @@
+package vmrestore
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/target"
+)
+
+// Saved is a qcow2 overlay with the blocks in which a disk differed from a point. It shows the whole disk once the volume at that point
+// has been exported to Base as a raw image.
+type Saved struct {
+	Disk   string `json:"disk"`
+	Volume string `json:"volume"`
+	File   string `json:"file"`
+	Base   string `json:"base"`
+	Bytes  int64  `json:"bytes"`
+}
+
+// SaveDifferences durably saves each disk that differs from a point in a new file, whose name has that of the image and suffix. It
+// changes neither the domain nor an existing file. progress may be nil.
+func SaveDifferences(ctx context.Context, t Target, p Point, suffix string, progress func(api.Progress)) (all []Saved, err error) {
+	j, err := newJob(ctx, t, p)
+	switch {
+	case err != nil:
+		return nil, err
+	case j.Running:
+		return nil, j.changedError()
+	case j.Guarded:
+		return nil, fmt.Errorf("%w: the disks of VM %s are partly restored, so they have no state to save", api.ErrConflict, j.Domain)
+	}
+	for _, d := range j.disks {
+		if d.action == api.RestoreCreate {
+			continue
+		}
+		if err := j.compare(ctx, d, nil, Options{Progress: progress}); err != nil {
+			return nil, fmt.Errorf("comparing disk %s: %w", d.Name, err)
+		}
+		if d.source.Equal(d.difference) && d.chain.Size <= d.newSize {
+			continue
+		}
+		saved, err := j.save(ctx, d, suffix, progress)
+		if err != nil {
+			return nil, fmt.Errorf("saving disk %s of VM %s: %w", d.Name, j.Domain, err)
+		}
+		all = append(all, saved)
+	}
+	return all, j.checkUnwritten(ctx)
+}
+
+func (j *job) save(ctx context.Context, d *disk, suffix string, progress progressFunc) (s Saved, err error) {
+	dir, name := filepath.Split(d.storage.Path + "." + suffix)
+	if isDevice(d.storage.Path) {
+		err = j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) (err error) {
+			dir, err = j.directory(l)
+			return err
+		})
+	}
+	if err == nil {
+		err = reserve.Measure(dir).Check("the file", d.difference.Bytes())
+	}
+	if err != nil {
+		return s, err
+	}
+	s = Saved{Disk: d.Name, Volume: d.Volume.GetName(), File: unusedPath(dir, name, ".qcow2")}
+	s.Base = s.File + ".base"
+	err = createImage(ctx, vm.Storage{Path: s.File, Format: "qcow2"}, d.chain.Size, func(overlay vm.Storage) (err error) {
+		s.Bytes, err = d.copyDifferences(ctx, overlay, progress)
+		return err
+	}, "-o", fmt.Sprint("cluster_size=", overlayCluster), "-u", "-F", "raw", "-b", "./"+filepath.Base(s.Base))
+	return s, err
+}
+
+// overlayCluster is the cluster size of a saved file. With 4 KiB, QEMU would limit the disk to 8 TiB.
+const overlayCluster = 4 * leaf.BlockSize
+
+// copyDifferences copies the clusters that differ from the point, and the data beyond its end.
+func (d *disk) copyDifferences(ctx context.Context, overlay vm.Storage, progress progressFunc) (copied int64, err error) {
+	from, err := openImage(ctx, d.storage, reading)
+	if err != nil {
+		return 0, err
+	}
+	defer from.Close()
+	to, err := openImage(ctx, overlay, writingOverlay)
+	if err != nil {
+		return 0, err
+	}
+	defer to.Close()
+	buf, total, done := make([]byte, blocksync.RangeBytesMax+2*overlayCluster), d.difference.Bytes(), int64(0)
+	transfer := func(r target.Range) error {
+		off, end := max(done, r.Off/overlayCluster*overlayCluster), min(from.size, (r.End()+overlayCluster-1)/overlayCluster*overlayCluster)
+		if off >= end {
+			return nil
+		}
+		if err := from.ReadAt(buf[:end-off], off); err != nil {
+			return err
+		}
+		copied, done = copied+end-off, end
+		progress.report("saving", d, copied, total)
+		return to.WriteAt(buf[:end-off], off)
+	}
+	for r := range d.difference.Ranges() {
+		if err := transfer(r); err != nil {
+			return 0, err
+		}
+	}
+	const step = 1 << 20
+	for off := from.DataFrom(d.Volume.GetSize(), from.size); off < from.size; off = from.DataFrom(off+step, from.size) {
+		if err := transfer(target.Range{Off: off, Len: step}); err != nil {
+			return 0, err
+		}
+	}
+	return copied, to.Flush()
+}

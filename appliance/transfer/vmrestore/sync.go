@@ -1,0 +1,302 @@
+package vmrestore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/ranges"
+)
+
+// Options are the optional inputs of Sync.
+type Options struct {
+	// Since is the result of the previous Sync, for an older point that is still pinned. The work then depends only on the changes
+	// between the points. An image that was written in between is compared in full.
+	Since Result
+	// Stamp is a Plan.Stamp. Sync refuses a domain without the guard whose images were written since.
+	Stamp string
+	// Salvage accepts zeroes in place of lost blocks.
+	Salvage  bool
+	Progress func(api.Progress)
+}
+
+// Result describes images that are equal to a point.
+type Result struct {
+	Point    ident.Point           `json:"point"`
+	Images   map[string]ImageState `json:"images,omitempty"` // by disk
+	Compared int64                 `json:"compared"`         // bytes
+	Written  int64                 `json:"written"`          // bytes
+	Received int64                 `json:"received"`         // compressed bytes
+	Lost     api.VolumeRanges      `json:"lost,omitempty"`
+}
+
+// ImageState identifies the content of an image.
+type ImageState struct {
+	Stamp string     `json:"stamp"`
+	State leaf.State `json:"state"`
+}
+
+// progressFunc receives progress. It may be nil.
+type progressFunc func(api.Progress)
+
+func (f progressFunc) report(verb string, d *disk, done, total int64) {
+	if f != nil {
+		f(api.Progress{What: verb + " disk " + d.Name, Done: min(done, total), Total: total, Unit: "bytes"})
+	}
+}
+
+// Sync makes the disks of a domain equal to a point. On success they are verified and on stable storage, and the domain has the guard.
+// After an error, the domain either has the guard or is unchanged.
+func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
+	j, err := newJob(ctx, t, p)
+	if err != nil {
+		return Result{}, err
+	}
+	if j.Running || !j.Guarded && opt.Stamp != "" && opt.Stamp != j.Stamp {
+		return Result{}, j.changedError()
+	}
+	var changing []*disk
+	for _, d := range j.disks {
+		near, closeNear := j.nearOf(ctx, d)
+		defer closeNear()
+		if err := j.compare(ctx, d, near, opt); err != nil {
+			return Result{}, fmt.Errorf("comparing disk %s: %w", d.Name, err)
+		}
+		if !d.source.Equal(d.difference) || d.chain.Size != d.newSize {
+			changing = append(changing, d)
+		}
+	}
+	if err := j.check(ctx, changing, opt); err != nil {
+		return Result{}, err
+	}
+	if err := j.guard(ctx); err != nil {
+		return Result{}, err
+	}
+	for _, d := range changing {
+		if err := d.write(ctx, opt.Progress); err != nil {
+			return Result{}, fmt.Errorf("restoring disk %s to %s: %w", d.Name, d.storage.Path, err)
+		}
+	}
+	return j.finish(ctx, opt)
+}
+
+func (j *job) changedError() error {
+	return api.Advise(fmt.Errorf("%w: VM %s is running, or was started or changed after the restore had begun", api.ErrConflict, j.Domain), "shut it down, and try again")
+}
+
+// nearOf returns the local content for a disk, or nil. A copy gets that of the original's image.
+func (j *job) nearOf(ctx context.Context, d *disk) (near blocksync.Reader, closeNear func()) {
+	if j.target.CopyOf != "" {
+		if original, err := OpenDisk(ctx, Target{Libvirt: j.target.Libvirt, UUID: j.target.CopyOf}, d.Name); err == nil {
+			return Fallback{d.Near, original}, original.Close
+		}
+	}
+	return d.Near, func() {}
+}
+
+// Fallback is local content that comes from Second wherever First is nil or fails.
+type Fallback struct{ First, Second blocksync.Reader }
+
+// ReadAt implements blocksync.Reader.
+func (f Fallback) ReadAt(p []byte, off int64) error {
+	if f.First != nil && f.First.ReadAt(p, off) == nil {
+		return nil
+	}
+	return f.Second.ReadAt(p, off)
+}
+
+// holds reports whether the image is as the Sync with the result r has left it.
+func (d *disk) holds(r Result) bool { return d.stamp != "" && r.Images[d.Name].Stamp == d.stamp }
+
+// compare sets the source and the difference of d.
+func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt Options) (err error) {
+	d.source, err = blocksync.NewSource(j.point.Conn, j.point.ID, d.Volume, near)
+	image := &Image{}
+	if err == nil && d.action != api.RestoreCreate {
+		image, err = openImage(ctx, d.storage, reading)
+	}
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+	if !d.holds(opt.Since) {
+		return d.compareAll(ctx, image, opt.Progress)
+	}
+	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), opt.Since.Images[d.Name].State)
+	if errors.Is(err, rpc.ErrUnknown) || errors.Is(err, rpc.ErrBadRequest) { // that point is deleted, or is not older
+		return d.compareAll(ctx, image, opt.Progress)
+	}
+	for _, r := range opt.Since.Lost { // if one of these blocks has changed, the state hash makes write compare everything
+		if r.Volume == d.Volume.GetName() {
+			d.lost.Add(r.Off, r.Len)
+		}
+	}
+	return err
+}
+
+func (d *disk) compareAll(ctx context.Context, image *Image, progress progressFunc) (err error) {
+	d.lost = nil
+	d.difference, err = d.source.Compare(ctx, image, func(off int64) { progress.report("comparing", d, off, d.Volume.GetSize()) })
+	return err
+}
+
+// check returns an error unless the changing disks can be written.
+func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
+	var lost api.VolumeRanges
+	for _, d := range changing {
+		known, err := d.source.KnownLost(ctx, d.difference)
+		if err != nil {
+			return err
+		}
+		lost = d.appendRanges(lost, known)
+	}
+	// Reading the images of all other domains takes long, so a Sync that continues another relies on its result.
+	var unchecked []*disk
+	for _, d := range j.disks {
+		if readOnly := d.element.find("readonly") != nil; readOnly && slices.Contains(changing, d) || !readOnly && !(j.Guarded && d.holds(opt.Since)) {
+			unchecked = append(unchecked, d)
+		}
+	}
+	return cmp.Or(opt.checkLost(lost), j.checkWritable(ctx, unchecked), j.checkSpace(ctx, changing))
+}
+
+func (d *disk) appendRanges(list api.VolumeRanges, set ranges.Set) api.VolumeRanges {
+	for _, r := range set {
+		list = list.Append(d.Volume.GetName(), api.Range{Off: r.Off, Len: r.Len})
+	}
+	return list
+}
+
+func (opt Options) checkLost(lost api.VolumeRanges) error {
+	if len(lost) == 0 || opt.Salvage {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: the recovery point has no good copy of %s", api.ErrDiffers, lost.Text()),
+		"choose another point, or accept zeroes in these places with --salvage; to try a repair first, run: weir scrub")
+}
+
+// guard defines the domain with its new disks and the guard, and makes sure that it has not been used since the comparison began.
+func (j *job) guard(ctx context.Context) error {
+	for _, d := range j.disks {
+		if d.Name != vm.NVRAMDisk {
+			setGuard(d.element, vm.GuardSuffix)
+		}
+	}
+	return j.target.withDomain(ctx, func(l *libvirt.Libvirt, before domain) error {
+		if before.running() || before.text != j.domain.text {
+			return j.changedError()
+		}
+		if err := define(l, j.domain.root.String()); err != nil {
+			return err
+		}
+		after, err := readDomain(l, j.target.UUID)
+		if err != nil {
+			return err
+		}
+		if !j.Missing && (after.running() || j.checkUnwritten(ctx) != nil) {
+			return cmp.Or(define(l, before.text), j.changedError())
+		}
+		// A saved image has its own definition, which lacks the guard.
+		if saved, err := l.DomainHasManagedSaveImage(after.handle, 0); err != nil || saved == 0 {
+			return err
+		}
+		return cmp.Or(l.DomainManagedSaveRemove(after.handle, 0), define(l, after.text)) // the definition commits the removal
+	})
+}
+
+// checkUnwritten returns an error if an image was written since the job was planned.
+func (j *job) checkUnwritten(ctx context.Context) error {
+	for _, d := range j.disks {
+		if stamp, _ := stampOf(ctx, d.chain); stamp != d.stamp { // a missing image has none
+			return j.changedError()
+		}
+	}
+	return nil
+}
+
+// write gives the image the size and the content of the point.
+func (d *disk) write(ctx context.Context, progress progressFunc) (err error) {
+	switch s := d.storage; {
+	case d.action == api.RestoreCreate:
+		err = createImage(ctx, s, d.newSize, func(vm.Storage) error { return nil })
+	case d.chain.Size != d.newSize: // it must not be cut short
+		_, err = vm.QEMUImg(context.WithoutCancel(ctx), "resize", "--shrink", "-f", s.Format, s.Path, strconv.FormatInt(d.newSize, 10))
+	}
+	if err != nil {
+		return err
+	}
+	image, err := openImage(ctx, d.storage, writing)
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+	// The comparison has taken the added part for zeroes, and may have relied on an earlier Sync.
+	if image.isZero(d.chain.Size, d.newSize) {
+		if err := d.apply(ctx, image, progress); !errors.Is(err, blocksync.ErrMismatch) {
+			return err
+		}
+	}
+	if err := d.compareAll(ctx, image, progress); err != nil {
+		return err
+	}
+	return d.apply(ctx, image, progress)
+}
+
+func (d *disk) apply(ctx context.Context, image *Image, progress progressFunc) error {
+	done, total := int64(0), d.difference.Bytes()
+	progress.report("restoring", d, 0, total)
+	lost, err := d.source.Apply(ctx, image, d.difference, func(n int64) {
+		done += n
+		progress.report("restoring", d, done, total)
+	})
+	d.lost, d.written = ranges.Union(d.lost, lost), d.written+total
+	return cmp.Or(ctx.Err(), err)
+}
+
+// finish syncs all images, because an interrupted Sync may have left equal content in the page cache, and describes them.
+func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
+	point, err := rpc.ToPoint(j.point.ID)
+	if err != nil {
+		return Result{}, err
+	}
+	r := Result{Point: point, Images: map[string]ImageState{}}
+	for _, d := range j.disks {
+		for _, path := range d.chain.Own {
+			if err := syncFile(path); err != nil {
+				return Result{}, err
+			}
+		}
+		stamp, err := stampOf(ctx, d.chain)
+		if err != nil {
+			return Result{}, err
+		}
+		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
+		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
+	}
+	// A revert to a libvirt snapshot replaces the definition, and so does a tool that manages the host.
+	if guarded, err := Guarded(ctx, j.target); err != nil || !guarded {
+		return Result{}, cmp.Or(err, api.Advise(fmt.Errorf("%w: another program has replaced the definition of VM %s during the restore, so its disks may be inconsistent",
+			api.ErrConflict, j.Domain), "restore it again"))
+	}
+	return r, opt.checkLost(r.Lost)
+}
+
+func syncFile(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}

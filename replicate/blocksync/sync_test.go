@@ -1,0 +1,160 @@
+package blocksync_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/blocksync/pointtest"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/ranges"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// memory is a disk that is followed by a hole.
+type memory []byte
+
+func (m memory) ReadAt(p []byte, off int64) error {
+	clear(p[copy(p, m[min(off, int64(len(m))):]):])
+	return nil
+}
+func (m memory) WriteAt(p []byte, off int64) error { copy(m[off:][:len(p)], p); return nil }
+func (m memory) Zero(off, n int64) error           { clear(m[off:][:n]); return nil }
+func (m memory) Flush() error                      { return nil }
+func (m memory) DataFrom(off, end int64) int64 {
+	if off >= int64(len(m)) {
+		return end
+	}
+	return off
+}
+
+func random(seed byte, n int) memory {
+	m := make(memory, n)
+	rand.NewChaCha8([32]byte{seed}).Read(m)
+	return m
+}
+
+// changed returns a copy of m in which some ranges are overwritten or zeroed, and the number of blocks that differ.
+func changed(rng *rand.Rand, m memory) (c memory, blocks int64) {
+	c = slices.Clone(m)
+	for i := range 40 {
+		part := c[rng.IntN(len(c)):]
+		if part = part[:min(len(part), 1<<rng.IntN(17))]; i%3 == 0 {
+			clear(part)
+		} else {
+			copy(part, random(byte(rng.Int()), len(part)))
+		}
+	}
+	c[len(c)-1]++
+	for off := 0; off < len(c); off += leaf.BlockSize {
+		if end := min(off+leaf.BlockSize, len(c)); !bytes.Equal(c[off:end], m[off:end]) {
+			blocks++
+		}
+	}
+	return c, blocks
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func commit(p *pointtest.Provider, content memory, near blocksync.Reader) (*blocksync.Source, *rpc.Point) {
+	info := p.Commit(map[string][]byte{"v": content})
+	return must(blocksync.NewSource(p, info.Point, info.Volumes[0], near)), info.Point
+}
+
+func quiet(int64) {}
+
+func TestOnlyDifferencesAreFetched(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		p, rng, disk := &pointtest.Provider{Old: old}, testenv.Rand(t), random(1, 6<<20+512)
+		first, blocks := changed(rng, disk)
+		a, since := commit(p, first, nil)
+		d := must(a.Compare(t.Context(), disk, quiet))
+		if !old && p.Bytes.Load() > int64(len(disk))/1000 {
+			t.Errorf("the comparison took %d bytes", p.Bytes.Load())
+		}
+		must(a.Apply(t.Context(), disk, d, quiet))
+		if !bytes.Equal(disk, first) || d.Bytes() != blocks*leaf.BlockSize || a.Received() > d.Bytes() {
+			t.Fatalf("%d blocks differed; found %d bytes, and received %d", blocks, d.Bytes(), a.Received())
+		}
+		second, blocks := changed(rng, first)
+		b, _ := commit(p, second, nil)
+		d = must(b.CompareSince(t.Context(), disk, since, a.State()))
+		must(b.Apply(t.Context(), disk, d, quiet))
+		if !bytes.Equal(disk, second) || d.Compared != blocks*leaf.BlockSize {
+			t.Fatalf("%d blocks changed, and %d bytes were compared", blocks, d.Compared)
+		}
+	}
+}
+
+func TestEqualShortHashes(t *testing.T) {
+	disk := make(memory, 3*leaf.BlockSize)
+	want := slices.Clone(disk)
+	want[8] = 1
+	for n, short := uint64(1), uint16(leaf.Of(want[:leaf.BlockSize])); uint16(leaf.Of(disk[:leaf.BlockSize])) != short; n++ {
+		binary.LittleEndian.PutUint64(disk, n)
+	}
+	s, _ := commit(&pointtest.Provider{}, want, nil)
+	if d := must(s.Compare(t.Context(), disk, quiet)); d.Bytes() != leaf.BlockSize {
+		t.Errorf("%d bytes differ", d.Bytes())
+	}
+}
+
+func TestHolesCostNothing(t *testing.T) {
+	p, disk := &pointtest.Provider{}, random(1, 1<<20)
+	info := p.Commit(map[string][]byte{"v": disk})
+	info.Volumes[0].Size = 3 << 40
+	s := must(blocksync.NewSource(p, info.Point, info.Volumes[0], nil))
+	if d := must(s.Compare(t.Context(), disk, quiet)); !s.Equal(d) || p.Bytes.Load() > 4096 {
+		t.Errorf("%d bytes differ, and %d were sent", d.Bytes(), p.Bytes.Load())
+	}
+}
+
+func TestNearContentIsChecked(t *testing.T) {
+	near := random(1, 5<<20+512)
+	want, blocks := changed(testenv.Rand(t), near)
+	s, _ := commit(&pointtest.Provider{}, want, near)
+	got := make([]byte, len(want)-100)
+	if err := s.ReadAt(t.Context(), got, 100); err != nil || !bytes.Equal(got, want[100:]) || s.Received() > blocks*leaf.BlockSize {
+		t.Errorf("received %d bytes for %d blocks: %v", s.Received(), blocks, err)
+	}
+}
+
+// forgetful is a disk that loses its writes.
+type forgetful struct{ memory }
+
+func (forgetful) WriteAt([]byte, int64) error { return nil }
+
+func TestWritesAreReadBack(t *testing.T) {
+	disk := forgetful{random(1, 1<<16)}
+	s, _ := commit(&pointtest.Provider{}, random(2, 1<<16), nil)
+	if _, err := s.Apply(t.Context(), disk, must(s.Compare(t.Context(), disk, quiet)), quiet); !errors.Is(err, blocksync.ErrMismatch) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestLostBlocksAreNamed(t *testing.T) {
+	p := &pointtest.Provider{Damaged: ranges.Set{{Off: 0, Len: 4096}, {Off: 40960, Len: 8192}}, Scrubbed: true}
+	want, disk := random(1, 1<<20), random(2, 1<<20)
+	copy(disk, want[:4096]) // the disk still has this damaged block
+	poison.Fill(pointtest.VolumeID("v"), want[66048:][:1024])
+	s, _ := commit(p, want, nil)
+	d := must(s.Compare(t.Context(), disk, quiet))
+	known, lost := must(s.KnownLost(t.Context(), d)), must(s.Apply(t.Context(), disk, d, quiet))
+	for _, r := range lost {
+		clear(want[r.Off:r.End()])
+	}
+	if !slices.Equal(known, p.Damaged[1:]) || !slices.Equal(lost, ranges.Set{p.Damaged[1], {Off: 66048, Len: 1024}}) || !bytes.Equal(disk, want) {
+		t.Errorf("known %v, lost %v", known, lost)
+	}
+}
