@@ -38,6 +38,9 @@ type Rights interface {
 	// Revoke revokes all certificates issued for a name so far, and returns the certificates that the cluster knows.
 	Revoke(ctx context.Context, r api.Revocation) (api.CertificateList, error)
 	Grant(ctx context.Context, g api.Grant) (api.Granted, error)
+	Sites(ctx context.Context) (api.SiteList, error)
+	// ChangeSite returns all sites. After an error, a part of the change may have been made.
+	ChangeSite(ctx context.Context, in api.SiteChange) (api.SiteList, error)
 }
 
 func clusterRoutes(b Backend) []*route {
@@ -78,6 +81,12 @@ func clusterRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.RevokeCertificates, func(ctx context.Context, in calls.With[api.Revocation]) (api.CertificateList, error) {
 			return b.Rights.Revoke(ctx, in.Body)
+		}),
+		jsonRoute(calls.ListSites, func(ctx context.Context, _ calls.None) (api.SiteList, error) {
+			return b.Rights.Sites(ctx)
+		}),
+		jsonRoute(calls.ChangeSite, func(ctx context.Context, in calls.With[api.SiteChange]) (api.SiteList, error) {
+			return b.Rights.ChangeSite(ctx, in.Body)
 		}),
 		jsonRoute(calls.GrantGroup, func(ctx context.Context, in calls.With[api.Grant]) (api.Granted, error) {
 			return b.Rights.Grant(ctx, in.Body)

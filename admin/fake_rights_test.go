@@ -21,3 +21,11 @@ func (fakeRights) Revoke(_ context.Context, r api.Revocation) (api.CertificateLi
 func (fakeRights) Grant(_ context.Context, g api.Grant) (api.Granted, error) {
 	return api.Granted{Group: g.Group, Gateways: []string{"gw", g.Gateway}}, nil
 }
+
+func (fakeRights) Sites(context.Context) (api.SiteList, error) {
+	return api.SiteList{Items: []api.Site{{Name: "home", Gateways: []string{"gw1"}}}}, nil
+}
+
+func (fakeRights) ChangeSite(_ context.Context, in api.SiteChange) (api.SiteList, error) {
+	return api.SiteList{Items: []api.Site{in.Site}}, nil
+}

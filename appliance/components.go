@@ -85,7 +85,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.groupControl = gateway.NewSettings(groups)
 	s.volumes = volumes.New(p, groups)
 	s.protections = protection.New(groups, s.gateway)
-	s.vms = vms.New(p, s.protections)
+	s.vms = vms.New(p, s.protections, groups, s.gateway)
 
 	s.pointReader = points.NewReader(p, c, groups, s.pins)
 	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)

@@ -162,5 +162,7 @@ type ProtectorOrders struct {
 	Stop    string  `json:"stop,omitempty" enum:"stopped,promoted,deleted" doc:"protection has ended"`
 	Pause   string  `json:"pause,omitempty" doc:"names a pause: end the round, release the machine, and begin no round while this is set"`
 
+	FailedOver bool `json:"failed_over,omitempty" doc:"with promoted, for a server: it was failed over, so its source must no longer serve"`
+
 	Protocol int `json:"protocol,omitempty" doc:"the gateway's revision of the protocol; it refuses the fields of later ones"`
 }

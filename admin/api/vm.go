@@ -15,6 +15,7 @@ type VMProtect struct {
 	Every        float64 `json:"every_seconds,omitempty" doc:"interval between rounds; 30 when absent"`
 	CompareEvery float64 `json:"compare_every_seconds,omitempty" doc:"period within which every block is compared with the VM; absent: unchanged, at first 7 days"`
 	Reuse        bool    `json:"reuse,omitempty" doc:"continue an earlier copy of the machine that is in a group of this name"`
+	Adopt        bool    `json:"adopt,omitempty" doc:"continue the machine that the cluster has for this VM; absent settings stay as they were"`
 	Freeze       bool    `json:"freeze,omitempty" doc:"have the guest agent freeze the file systems at the start of each round"`
 	Scratch      string  `json:"scratch,omitempty" doc:"absolute path of a directory to which QEMU and the gateway can write; /var/tmp when absent"`
 	ScratchLimit int64   `json:"scratch_limit_bytes,omitempty" doc:"the most scratch space for each VM; absent: as long as the directory has free space"`

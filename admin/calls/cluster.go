@@ -44,6 +44,12 @@ var (
 	RevokeCertificates = declare[With[api.Revocation], api.CertificateList]("revokeCertificates", "POST /cluster/revoke", Spec{
 		Summary: "Revoke the certificates of a machine permanently; a node is removed first", Role: Admin})
 
+	ListSites = declare[None, api.SiteList]("listSites", "GET /cluster/sites", Spec{
+		Summary: "List the sites with their gateways and nodes", Role: Admin})
+
+	ChangeSite = declare[With[api.SiteChange], api.SiteList]("changeSite", "POST /cluster/sites", Spec{
+		Summary: "Add gateways and nodes to a site, or remove them; the gateways of a site may take over each other's VMs", Role: Admin})
+
 	GrantGroup = declare[With[api.Grant], api.Granted]("grantGroup", "POST /cluster/grant", Spec{
 		Summary: "Grant or revoke a gateway's right to read and take over another gateway's group", Role: Admin})
 )

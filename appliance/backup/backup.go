@@ -30,7 +30,7 @@ const (
 )
 
 // parts lists the files and directory trees in a data directory that hold configuration.
-var parts = []string{"gateway.json", "gateway.json.backup", "group-records", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
+var parts = []string{"gateway.json", "gateway.json.backup", "group-records", "vms.json", "vms.json.backup", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
 
 // content is the manifest, which is the first file of a backup.
 type content struct {

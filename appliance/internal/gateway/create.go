@@ -50,7 +50,7 @@ func (gw *Gateway) loadEntries() error {
 	}
 	for _, name := range gw.proc.Config.GroupNames() {
 		if gw.groups.Named(name) == nil {
-			if _, err := gw.createLocked(api.GroupCreate{Name: name}); err != nil {
+			if _, err := gw.createLocked(name, group.Record{}); err != nil {
 				return fmt.Errorf("group %s: %w", name, err)
 			}
 		}
@@ -74,7 +74,7 @@ func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 	}
 	defer gw.working.Done()
 	endChange := gw.groups.BeginChange()
-	entry, err := gw.createLocked(in)
+	entry, err := gw.createLocked(in.Name, group.Record{Weight: in.Weight})
 	endChange()
 	if err != nil {
 		return api.Group{}, err
@@ -87,14 +87,14 @@ func (gw *Gateway) CreateGroup(_ context.Context, in api.GroupCreate) (api.Group
 }
 
 // createLocked writes the record of a new group, and returns its entry in the opening state.
-func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
-	if gw.groups.Named(in.Name) != nil {
-		return nil, api.At("name", fmt.Errorf("%w: group %q exists", api.ErrConflict, in.Name))
+func (gw *Gateway) createLocked(name string, record group.Record) (*group.Entry, error) {
+	if gw.groups.Named(name) != nil {
+		return nil, api.At("name", fmt.Errorf("%w: group %q exists", api.ErrConflict, name))
 	}
 	if len(gw.groups.All()) >= config.GroupsMax {
 		return nil, api.Advise(fmt.Errorf("%w: a gateway has at most %d groups", api.ErrConflict, config.GroupsMax), "delete one, or use another gateway")
 	}
-	entry := group.NewEntry(gw.shared, in.Name, time.Now())
+	entry := group.NewEntry(gw.shared, name, time.Now())
 	if there, err := daemon.Exists(entry.Home.Dir()); err != nil {
 		return nil, err
 	} else if there {
@@ -105,11 +105,12 @@ func (gw *Gateway) createLocked(in api.GroupCreate) (*group.Entry, error) {
 		return nil, err
 	}
 	// The group inherits the cluster ID of main, so that it sends nothing if the gateway is pointed at another cluster by mistake.
-	if err := entry.Record.Change(func(f *group.Record) { *f = group.Record{Weight: in.Weight, Cluster: gw.shared.File.Get().Cluster} }); err != nil {
+	record.Cluster = gw.shared.File.Get().Cluster
+	if err := entry.Record.Change(func(f *group.Record) { *f = record }); err != nil {
 		return nil, err
 	}
 	gw.groups.AddLocked(entry)
-	entry.Home.Event("info", "group.created", "group "+in.Name+" was created")
+	entry.Home.Event("info", "group.created", "group "+name+" was created")
 	return entry, nil
 }
 

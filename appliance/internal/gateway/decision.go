@@ -120,6 +120,7 @@ func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a a
 	}
 	err = entry.Record.Change(func(f *group.Record) {
 		f.Decide(group.Act(a.Act), from, a.Disks)
+		f.Holder = ident.UUID{}
 		f.TrustDisks, f.Filled, f.Volumes = a.TrustDisks, "", slices.Concat(f.Volumes, coming)
 		if g := was.Group; g != nil && a.Act != api.ActTakeover && errors.Is(g.Diverged.Get(), rpc.ErrForeign) {
 			f.Cluster = ident.ClusterID{}

@@ -44,7 +44,12 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		return apierr.ErrStopping
 	}
 	defer gw.working.Done()
-	if err := gw.recordDeletion(entry, was); err != nil {
+	return gw.remove(ctx, entry, was, true)
+}
+
+// remove closes and deletes a group. With keep, a directory that may have volumes is only renamed.
+func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.EntryState, keep bool) error {
+	if err := gw.recordDeletion(entry, was, keep); err != nil {
 		return err
 	}
 	if g := was.Group; g != nil {
@@ -89,12 +94,15 @@ func lastCommit(ctx context.Context, g *group.Group) error {
 }
 
 // recordDeletion is the point of no return.
-func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState) error {
+func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, keep bool) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
 		return fmt.Errorf("%w: group %s has just been reopened", api.ErrConflict, entry.Name)
 	}
-	d := &group.Deletion{Aside: group.BranchName(entry.Name, time.Now())}
+	d := new(group.Deletion)
+	if keep {
+		d.Aside = group.BranchName(entry.Name, time.Now())
+	}
 	if g := was.Group; g != nil {
 		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: gate.DeleteGroup})
 		if err != nil {

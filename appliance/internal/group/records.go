@@ -53,6 +53,7 @@ type Record struct {
 	Disks      map[string]string `json:"disks,omitempty"`       // by volume: the disk from which a restore takes the content
 	TrustDisks bool              `json:"trust_disks,omitempty"` // the restore does not check whether Disks are swapped
 	Taken      bool              `json:"taken,omitempty"`       // the cluster has granted a term for Act
+	Holder     ident.UUID        `json:"holder,omitzero"`       // if set, the restore adopts a machine, and takes the group only from this gateway
 	Filled     string            `json:"filled,omitempty"`      // if set, a failback has filled the restore directory, and this summarizes it
 	Failback   *ident.GroupID    `json:"failback,omitempty"`    // the cluster's group that a failback is bringing back
 	ReadOnly   *readOnly         `json:"read_only,omitempty"`   // why the group is read-only until an operator decides

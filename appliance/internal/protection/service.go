@@ -233,7 +233,7 @@ func (s *Service) Report(ctx context.Context, name string, in api.ProtectorRepor
 	if err != nil {
 		return api.ProtectorOrders{}, err
 	}
-	return m.receive(ctx, in)
+	return s.ordersFor(ctx, m, in)
 }
 
 // BeginRound implements protect.Target.

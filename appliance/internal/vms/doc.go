@@ -6,4 +6,15 @@
 //
 // A request for all VMs is stored as a rule. The service lists libvirt's VMs periodically, protects the new ones under that rule, and
 // reports those that remain unprotected.
+//
+// A machine keeps one group for life, and the gateways hand that group to each other. They communicate only through their sightings
+// in the machine's record at the cluster:
+//
+//  1. A gateway whose host runs a VM with the machine's UUID reports "running".
+//  2. The holder of the group then looks at its own host. If the VM runs there too, it notes that the other one is a clone. Otherwise
+//     it reports "left", once the cluster has all its rounds.
+//  3. The first gateway adopts the machine: it restores the hashes of the newest point, and an ordinary round compares the disks.
+//  4. The former holder deletes its copy.
+//
+// The decisions are in sightings.go, and follow.go carries them out. After a failover, a guard keeps the source VM paused.
 package vms

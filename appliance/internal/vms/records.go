@@ -23,19 +23,34 @@ type hostRecord struct {
 	// Machines names the latest machine of every VM that was ever protected, by UUID. No rule applies to these VMs, so that a rule
 	// cannot undo a stop, a cutover or the deletion of a group.
 	Machines map[string]string `json:"machines,omitempty"`
+	// Daemons holds the libvirt daemons that requests have named, by URI. They are watched for VMs that arrive from other hosts.
+	Daemons map[string]scratch `json:"daemons,omitempty"`
+}
+
+// scratch holds the settings of a request that apply only to this host.
+type scratch struct {
+	Dir   string `json:"scratch,omitempty"`
+	Limit int64  `json:"scratch_limit,omitempty"`
+}
+
+// stored lists the types of this package's records.
+type stored interface {
+	record | hostRecord | adoption | guard
 }
 
 const (
 	recordName     = "vm.json"
 	hostRecordName = "vms.json"
+	adoptionName   = "adoption.json"
+	guardName      = "guard.json"
 )
 
 func (s *Service) dir(machine string) string {
 	return filepath.Join(s.proc.Config.Data, "vms", machine)
 }
 
-func (s *Service) file(machine string) recordfile.File {
-	return recordfile.File(filepath.Join(s.dir(machine), recordName))
+func (s *Service) file(machine, name string) recordfile.File {
+	return recordfile.File(filepath.Join(s.dir(machine), name))
 }
 
 func (s *Service) hostFile() recordfile.File {
@@ -43,7 +58,7 @@ func (s *Service) hostFile() recordfile.File {
 }
 
 // load reads a record, and repairs a damaged copy. With an error, it returns the zero record.
-func load[R record | hostRecord](s *Service, file recordfile.File) (R, error) {
+func load[R stored](s *Service, file recordfile.File) (R, error) {
 	var r, zero R
 	object, err := file.Load(s.proc.Files, func(text string) { s.proc.Event("warning", "gateway.repaired", text) })
 	if err == nil {
@@ -55,11 +70,11 @@ func load[R record | hostRecord](s *Service, file recordfile.File) (R, error) {
 	return r, nil
 }
 
-// store writes the record of a machine durably.
-func (s *Service) store(machine string, r record) error {
+// store writes a record of a machine durably.
+func store[R stored](s *Service, machine, name string, r R) error {
 	err := s.proc.Files.MkdirAll(s.dir(machine))
 	if err == nil {
-		err = s.file(machine).Write(s.proc.Files, r)
+		err = s.file(machine, name).Write(s.proc.Files, r)
 	}
 	if err != nil {
 		return fmt.Errorf("storing the settings of VM %s: %w", machine, err)
@@ -69,7 +84,8 @@ func (s *Service) store(machine string, r record) error {
 
 // changeHost changes the host's record durably. The caller holds mu.
 func (s *Service) changeHost(change func(hostRecord)) error {
-	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}}
+	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}, Daemons: map[string]scratch{}}
+	maps.Copy(next.Daemons, s.host.Daemons)
 	maps.Copy(next.Rules, s.host.Rules)
 	maps.Copy(next.Machines, s.host.Machines)
 	change(next)
@@ -87,4 +103,13 @@ func (s *Service) remember(uuid, machine string) error {
 		return nil
 	}
 	return s.changeHost(func(h hostRecord) { h.Machines[uuid] = machine })
+}
+
+// rememberDaemon records that a request has named a libvirt daemon. The caller holds mu.
+func (s *Service) rememberDaemon(uri string, in api.VMProtect) error {
+	now := scratch{in.Scratch, in.ScratchLimit}
+	if was, known := s.host.Daemons[uri]; uri == "" || known && (was == now || now == scratch{}) || s.hostDamage != nil {
+		return nil
+	}
+	return s.changeHost(func(h hostRecord) { h.Daemons[uri] = now })
 }

@@ -23,6 +23,9 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	if err != nil {
 		return out, err
 	}
+	if in.Adopt {
+		return s.adoptRequested(ctx, in, config)
+	}
 	domains := []vm.Domain{{Name: in.Name}}
 	if config.Libvirt != "" {
 		domains, err = vm.Domains(ctx, config.Libvirt)
@@ -42,6 +45,9 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 		return out, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s",
 			api.Step("check that libvirt runs on the gateway's host; to give the packaged gateway access to it from its next start", "sudo usermod -aG libvirt weir"))
 	}
+	if err := s.rememberDaemon(config.Libvirt, in); err != nil {
+		return out, err
+	}
 	if in.All {
 		return s.protectAll(ctx, in, domains), nil
 	}
@@ -51,6 +57,11 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 			api.Step("to list its VMs", "virsh --connect "+shell.Word(config.Libvirt)+" list --all"))
 	}
 	config.UUID = domains[i].UUID
+	if g := s.claimed(config.UUID); g != nil && g.GetGatewayName() != s.proc.CertName && g.GetMachine().GetLive() == nil &&
+		in.Machine == "" && !in.Reuse && s.machineOf(config) == "" {
+		return out, api.Advise(fmt.Errorf("%w: VM %s has the UUID of machine %s, which gateway %s protects", api.ErrConflict, in.Name, g.GetName(), g.GetGatewayName()),
+			"if the VM has moved here, add --adopt; if it is a clone, give it another name with --as")
+	}
 	p, err := s.protect(ctx, cmp.Or(in.Machine, s.machineOf(config), s.requestedName(domains[i])), in, domains[i])
 	return api.VMProtectResult{Items: []api.Protection{p}}, err
 }
@@ -75,6 +86,9 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 	p, err := s.startProtector(ctx, machine, in, config)
 	if err == nil {
 		err = s.remember(d.UUID, machine)
+	}
+	if err == nil {
+		err = errors.Join(s.endGuard(ctx, machine, s.guards[machine].VM.UUID == d.UUID), s.endAdoption(machine))
 	}
 	if err == nil && in.Standby != nil {
 		return s.protections.SetProtectionStandby(machine, *in.Standby)
@@ -125,11 +139,14 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	}
 	p, err := s.protections.StartProtection(ctx, machine, start)
 	if err == nil {
-		err = s.store(machine, r)
+		err = store(s, machine, recordName, r)
+	}
+	if a := s.adoptions[machine]; err == nil && (a != nil || old == nil && s.protectors[machine] != nil) {
+		err = vm.ResetState(s.proc.Files, s.dir(machine), a != nil && a.Running)
 	}
 	if err == nil {
 		s.run(machine, r)
-	} else if old != nil && s.store(machine, old.record) == nil {
+	} else if old != nil && store(s, machine, recordName, old.record) == nil {
 		s.run(machine, old.record)
 	}
 	return p, err

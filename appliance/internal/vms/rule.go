@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
@@ -39,6 +40,9 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		if c.machine == "" && identity == d.UUID {
 			c.machine = machine
 		}
+	}
+	if g := s.claimed(d.UUID); g != nil && !running && s.protectors[g.GetName()] == nil && !s.protects(g) {
+		return coverage{reason: "it has the UUID of machine " + describe.GroupName(g) + "; to continue that machine here, protect the VM with --adopt", exempt: true}
 	}
 	switch {
 	case c.machine == "" && drillName.MatchString(d.Name):
@@ -86,7 +90,7 @@ func (s *Service) protectAll(ctx context.Context, in api.VMProtect, domains []vm
 
 // setRule makes a request for all VMs the rule of its daemon, or removes that rule if the request is for once. The caller holds mu.
 func (s *Service) setRule(uri string, in api.VMProtect) error {
-	in.Reuse = false // a later VM must not overwrite a group that happens to have its name
+	in.Reuse, in.Adopt = false, false // a later VM must not overwrite a group that happens to have its name
 	return s.changeHost(func(h hostRecord) {
 		if in.Once {
 			delete(h.Rules, uri)
@@ -148,7 +152,9 @@ func (s *Service) scan(ctx context.Context) (list []api.UnprotectedVM) {
 	if s.hostDamage != nil {
 		list = append(list, api.UnprotectedVM{Failed: true, Reason: fmt.Sprintf("%v; repeat the command weir protect vm --all, or else delete both files and restart the gateway", s.hostDamage)})
 	}
+	problems := s.problems
 	s.mu.Unlock()
+	defer func() { list = withProblems(list, problems) }()
 	slices.Sort(uris)
 	for _, uri := range slices.Compact(uris) {
 		if domains, err := vm.Domains(ctx, uri); err != nil {
@@ -171,6 +177,10 @@ func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain
 			_ = s.remember(d.UUID, c.machine) // the next scan tries again
 		}
 		if rule.All && c.machine == "" && !c.exempt {
+			if s.knownMachines() == nil {
+				list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: "the cluster has not yet answered whether it has come from another host"})
+				continue
+			}
 			if _, err := s.protect(ctx, s.unusedName(d, identities), rule, d); err != nil {
 				list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: err.Error(), Failed: true})
 			}

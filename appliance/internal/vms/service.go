@@ -10,29 +10,49 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Protections is the part of the gateway that receives rounds.
 type Protections interface {
 	protect.Target
 	CheckSettings(in api.ProtectionStart) error
+	EndedBeforeRestore(home *group.Home) bool
+	InheritStandby(machine string, in api.ProtectionStandby) error
 	Identities() map[string]string
 	SetProtectionStandby(machine string, in api.ProtectionStandby) (api.Protection, error)
 	Protection(machine string) (api.Protection, error)
 	StartProtection(ctx context.Context, machine string, in api.ProtectionStart) (api.Protection, error)
 }
 
+// Gateway creates and deletes the groups of machines that change their gateway.
+type Gateway interface {
+	AdoptGroup(name string, from ident.GroupID, holder ident.UUID, settings group.Portable) error
+	DropGroup(ctx context.Context, name string, keep bool) error
+}
+
 // Service implements admin.VMProtector.
 type Service struct {
 	proc        *daemon.Process
 	protections Protections
+	groups      *group.Set
+	gateway     Gateway
 
 	mu         sync.Mutex            // serializes requests and scans; the protectors never take it
 	protectors map[string]*protector // by machine; nil before Start and after Close
 	host       hostRecord            // its maps are replaced, never modified
 	hostDamage error                 // why host could not be read
+	adoptions  map[string]*adoption  // by machine, like the next two
+	failures   map[string]failure    // of the latest adoption
+	guards     map[string]guard
+	known      []*rpc.GroupStatus // the groups with machines, as of the cluster's latest answer; nil before the first
+	problems   map[string]problem // by the VM's UUID
+
+	homes sync.Map // the cachedHome of each protected machine
 
 	changed     chan struct{} // signalled when a scan is due
 	unprotected atomic.Pointer[[]api.UnprotectedVM]
@@ -48,8 +68,9 @@ type protector struct {
 }
 
 // New returns a service that refuses requests until Start.
-func New(p *daemon.Process, protections Protections) *Service {
-	return &Service{proc: p, protections: protections, changed: make(chan struct{}, 1)}
+func New(p *daemon.Process, protections Protections, groups *group.Set, gateway Gateway) *Service {
+	return &Service{proc: p, protections: protections, groups: groups, gateway: gateway, changed: make(chan struct{}, 1),
+		adoptions: map[string]*adoption{}, failures: map[string]failure{}, guards: map[string]guard{}}
 }
 
 // Start resumes the protection of all stored VMs. The gateway must have opened its groups.
@@ -63,7 +84,14 @@ func (s *Service) Start() error {
 	s.protectors = map[string]*protector{}
 	s.proc.Closers.Add("VM protectors", s.close)
 	for _, e := range entries {
-		switch r, err := load[record](s, s.file(e.Name())); {
+		if g, err := load[guard](s, s.file(e.Name(), guardName)); err == nil { // a lost guard is created again
+			s.guards[e.Name()] = g
+		}
+		if a, err := load[adoption](s, s.file(e.Name(), adoptionName)); err == nil { // after a loss, the VM is reported as unprotected
+			s.adoptions[e.Name()] = &a
+			continue
+		}
+		switch r, err := load[record](s, s.file(e.Name(), recordName)); {
 		case err == nil:
 			s.run(e.Name(), r)
 		case !errors.Is(err, os.ErrNotExist):
@@ -77,6 +105,7 @@ func (s *Service) Start() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stopScans = cancel
 	s.scanner.Go(func() { s.watch(ctx) })
+	s.scanner.Go(func() { s.follow(ctx) })
 	return nil
 }
 
@@ -106,8 +135,8 @@ func (s *Service) run(machine string, r record) {
 		defer cancel()
 		source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
 		_ = source.Tidy(ctx) // the first round repeats it and reports the error
-		err := protect.Run(ctx, protect.Options{Machine: machine, Source: source, Target: s.protections, Logger: s.proc.Log})
-		if !errors.Is(err, protect.ErrEnded) {
+		err := protect.Run(ctx, protect.Options{Machine: machine, Source: siteSource{source, s, machine, r.QMP != ""}, Target: s.protections, Logger: s.proc.Log})
+		if !errors.Is(err, protect.ErrEnded) || s.outlivesProtector(machine) {
 			return
 		}
 		if err := s.proc.Files.RemoveAll(s.dir(machine)); err != nil {
@@ -126,4 +155,20 @@ func (s *Service) active(machine string) *protector {
 		}
 	}
 	return nil
+}
+
+// outlivesProtector reports whether the records of a machine are still needed, because it runs elsewhere and may return.
+func (s *Service) outlivesProtector(machine string) bool {
+	p, _ := s.protections.Protection(machine)
+	_, err := s.file(machine, guardName).Read()
+	return p.State == api.ProtectionPromoted || err == nil
+}
+
+// stopProtector ends and forgets the protector of a machine, if there is one. The caller holds mu.
+func (s *Service) stopProtector(machine string) {
+	if p := s.protectors[machine]; p != nil {
+		p.cancel()
+		<-p.done
+		delete(s.protectors, machine)
+	}
 }

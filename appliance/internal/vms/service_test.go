@@ -14,8 +14,8 @@ import (
 )
 
 // loadFixture loads a copy of a plain JSON file, such as release 0.3.0 wrote. That converts it, so it is loaded twice.
-func loadFixture[R record | hostRecord](t *testing.T, fixture string) (R, error) {
-	s, path := New(&daemon.Process{}, nil), filepath.Join(t.TempDir(), "record")
+func loadFixture[R stored](t *testing.T, fixture string) (R, error) {
+	s, path := New(&daemon.Process{}, nil, nil, nil), filepath.Join(t.TempDir(), "record")
 	content, err := os.ReadFile(fixture)
 	if err == nil {
 		err = os.WriteFile(path, content, 0o600)

@@ -148,7 +148,7 @@ func Run(ctx context.Context, log *slog.Logger) error {
 	s := &source{installation: in, host: h, log: log}
 	defer s.close()
 	log.Info("the agent has started", "machine", in.Machine, "gateway", in.Gateway)
-	err = protect.Run(ctx, protect.Options{Machine: in.Machine, Source: s, Target: remote.Target{Client: gateway}, Logger: log})
+	err = s.run(ctx, remote.Target{Client: gateway})
 	if errors.Is(err, protect.ErrEnded) {
 		log.Info("the agent has removed itself from this server", "reason", err)
 	} else if ctx.Err() == nil {

@@ -19,10 +19,12 @@ const (
 	pollInterval = 5 * time.Millisecond
 )
 
+const followAdvice = "its protection follows if the gateway of that host is in the same site (weir cluster site); otherwise stop its protection here"
+
 var (
 	// errGone means that libvirt no longer knows the VM.
-	errGone     = errors.New("the VM was undefined or has moved to another host; stop its protection here, and protect it where it runs")
-	errMigrated = errors.New("the VM has migrated to another host, so its images here are not read; stop its protection here, and protect it where it runs")
+	errGone     = errors.New("the VM was undefined or has moved to another host; " + followAdvice)
+	errMigrated = errors.New("the VM has migrated to another host, so its images here are not read; " + followAdvice)
 	// errBusy ends the description of another program's operation on the VM.
 	errBusy   = errors.New("rounds resume when that has ended")
 	errNoDisk = errors.New("the VM has no disk that can be protected")

@@ -42,10 +42,12 @@ type restorer struct {
 // takingRemote is a connection to the provider that records whether it has been granted a session.
 type takingRemote struct {
 	*replicate.Remote
-	taken *bool
+	taken  *bool
+	holder ident.UUID // if set, a restore that is resumed cannot undo a failover or a takeover that has happened since
 }
 
 func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
+	q.Holder = r.holder
 	s, err := r.Remote.OpenSession(ctx, q)
 	*r.taken = *r.taken || err == nil
 	return s, err
@@ -81,6 +83,9 @@ func (r *restorer) run(ctx context.Context) error {
 		if r.canceled() {
 			r.report("", nil)
 			r.home.Event("warning", "group.restore_failed", CanceledText(r.home.Name, f.From))
+			if !f.Holder.IsZero() { // there is no earlier directory to open
+				return errors.Join(errors.New("the adoption was canceled"), Abandon(r.home))
+			}
 			return Abandon(r.home)
 		}
 		done, err := r.restore(attempt)
@@ -93,7 +98,7 @@ func (r *restorer) run(ctx context.Context) error {
 			return fmt.Errorf("restoring group %s: %w", r.home.Name, err)
 		case r.canceled():
 			continue
-		case isPermanent(err):
+		case isPermanent(err) || !f.Holder.IsZero() && errors.Is(err, rpc.ErrOwned):
 			if there, serr := daemon.Exists(r.home.Dir()); serr != nil || !there { // continuing would create an empty group
 				return errors.Join(fmt.Errorf("restoring group %s: %w", r.home.Name, err), serr)
 			}
@@ -180,7 +185,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	remote := replicate.NewRemote(client)
 	remote.Ballot = r.proc.HeldBallot
 	opt := replicate.RestoreOptions{
-		Group: f.From, Provider: takingRemote{remote, &r.taken}, Content: remote,
+		Group: f.From, Provider: takingRemote{remote, &r.taken, f.Holder}, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
 		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks, CheckSpace: spaceCheck(r.home),
 		Report: func(step string, done, total int64) {
@@ -272,6 +277,7 @@ func (r *restorer) putInPlace() error {
 	}
 	return r.home.Record.Change(func(f *group.Record) {
 		f.Act, f.ReadOnly, f.Filled, f.Failback = group.ActRestored, nil, "", nil
+		f.Holder = ident.UUID{}
 		if len(f.Disks) > 0 {
 			f.Act = group.ActOverwrite
 		}

@@ -40,6 +40,9 @@ func vmCommand() *cobra.Command {
 		if err := o.complete(args); err != nil {
 			return err
 		}
+		if o.request.Adopt && !c.Flags().Changed("every") {
+			o.request.Every = 0
+		}
 		return r.Do(func(d *client.Client) error {
 			result, err := o.protect(c, d)
 			if err == nil {
@@ -55,6 +58,7 @@ func vmCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&o.request.All, "all", false, "protect every VM that libvirt knows now or later, except those that are or were protected")
+	f.BoolVar(&o.request.Adopt, "adopt", false, "continue the machine that the cluster has for this VM, with its recovery points and settings")
 	f.BoolVar(&o.request.Once, "once", false, "with --all: do not protect later VMs, even if an earlier --all asked for that")
 	f.StringSliceVar(&o.exclude, "exclude", nil, "do not copy this `DISK`, such as vdb; may be repeated")
 	f.DurationVar(&o.compareEvery, "compare-every", 0, "`TIME` within which all data is compared with the copy (default 7d, or the earlier setting)")
@@ -89,7 +93,7 @@ func (o *vmOptions) complete(args []string) (err error) {
 }
 
 func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectResult, error) {
-	if o.request.All && o.common.Standby.Directory != "" { // the gateway needs the directory for later VMs
+	if (o.request.All || o.request.Adopt) && o.common.Standby.Directory != "" { // the gateway needs the directory later
 		request := o.request
 		request.Standby = &o.common.Standby
 		result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: request})
