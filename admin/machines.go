@@ -7,8 +7,11 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 )
 
-// Machines stores the hardware of each group's machine with its recovery points.
+// Machines describes the machines, and stores their hardware with their recovery points.
 type Machines interface {
+	// MachineList and MachineStatus use cached state, so they answer at once during an outage.
+	MachineList() (api.MachineList, error)
+	MachineStatus(name string) (api.MachineStatus, error)
 	// Machine returns a valid definition even for a group that has none stored.
 	Machine(ctx context.Context, in api.MachineRequest) (api.Machine, error)
 	// SetMachine is durable on return, and creates a recovery point. After an error the previous definition stays in force. At a
@@ -18,6 +21,10 @@ type Machines interface {
 
 func machineRoutes(m Machines) []*route {
 	return []*route{
+		jsonRoute(calls.ListMachines, func(context.Context, calls.None) (api.MachineList, error) { return m.MachineList() }),
+		jsonRoute(calls.GetMachineStatus, func(_ context.Context, in calls.OfMachine) (api.MachineStatus, error) {
+			return m.MachineStatus(in.Machine)
+		}),
 		jsonRoute(calls.GetMachine, func(ctx context.Context, in api.MachineRequest) (api.Machine, error) { return m.Machine(ctx, in) }),
 		jsonRoute(calls.SetMachine, func(ctx context.Context, in calls.ToGroup[api.MachineDefinition]) (api.Machine, error) {
 			return m.SetMachine(ctx, in.Group, in.Body)

@@ -283,6 +283,8 @@ func (s *System) open(l restartState) error {
 	} else if err := s.frontends.StartForClones(); err != nil {
 		return err
 	}
+	s.machines.Start()
+	s.failovers.Watch()
 	s.plans.Start()
 	run, err := s.adminPort.Announce()
 	if err != nil {

@@ -103,7 +103,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		}
 	}
 	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
-	add("Protect machines", protect.Command(),
+	add("Protect machines", protect.Command(), recovery.MachineCommand(),
 		volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
 	add("Recover and migrate", points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),
 		recovery.PlansCommand(), recovery.DrillCommand())

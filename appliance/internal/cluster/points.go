@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,7 @@ import (
 )
 
 // FindPoint returns the newest point of a group that has the given name or end sequence number. Among points with the same end, a
-// locked one takes precedence.
+// locked one takes precedence. api.LatestPoint selects the newest point, unless a snapshot has that name.
 func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
 	p, _, err := FindPointAndHead(ctx, calls, group, point)
 	return p, err
@@ -57,6 +58,13 @@ func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byt
 		return nil, false, apierr.FromCluster(err)
 	}
 	p, head, err = pickPoint(r.GetPoints(), point)
+	if err != nil && point == api.LatestPoint {
+		r, failed := calls.Points(ctx, &rpc.PointsRequest{Group: group, Limit: 1})
+		if n := len(r.GetPoints()); n > 0 {
+			return r.GetPoints()[n-1], true, nil
+		}
+		return nil, false, cmp.Or(apierr.FromCluster(failed), err)
+	}
 	if newest := r.GetNewest(); newest != 0 {
 		head = p.GetNumber() == newest
 	}

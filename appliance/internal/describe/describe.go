@@ -137,7 +137,16 @@ func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 	if !FailedOver(g) && g.GetContact().GetState() != string(contact.Moved) {
 		return nil
 	}
-	return &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g)}
+	return Relocation(g)
+}
+
+// Relocation is like DescribeRelocation for a group that is known to have left its home.
+func Relocation(g *rpc.GroupStatus) *api.Elsewhere {
+	e := &api.Elsewhere{From: GroupName(g), FailedOver: FailoverTerm(g) != 0}
+	if m := g.GetMachine(); m.GetKind() != "" {
+		e.Machine, e.VM = m.GetName(), m.GetKind() == api.SourceVM && e.FailedOver
+	}
+	return e
 }
 
 // Kept returns how far back a group's points reach, or nil if the provider does not report that.
@@ -251,6 +260,7 @@ func Group(g *rpc.GroupStatus, now time.Time) api.Group {
 	out := api.Group{Name: g.GetName(), ID: UUID(g.GetGroup()), Replication: "on", Committed: RPCPoint(g.GetHead()),
 		Error: g.GetIngestError(), Quota: Quota(g), Kept: Kept(g)}
 	out.Timeline, out.Elsewhere = out.Committed.Timeline, DescribeRelocation(g)
+	NameMachine(&out, g.GetMachine())
 	describeContact(&out, g, now)
 	if g.GetContact().GetPolicy().GetMigrating() && out.Elsewhere == nil {
 		out.Migration = "following"
@@ -282,6 +292,9 @@ func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 		c.PointAgeSeconds = max(now.Sub(out.Committed.Time).Seconds(), 0)
 	}
 	lag := float64(m.GetLagMs()) / 1000
+	if lag == 0 && g.GetMachine().GetKind() != "" { // a machine writes whether or not its gateway knows of a round
+		lag = max(c.PointAgeSeconds-c.UnheardSeconds, 0.001)
+	}
 	if m.LagMs != nil {
 		c.LagSeconds = &lag
 	}

@@ -1,7 +1,12 @@
 package describe
 
 import (
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // FindMachine returns the group of the machine with the given name, or nil. If a gateway has replaced the machine's group, it returns
@@ -17,15 +22,142 @@ func FindMachine(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus
 
 // Supersedes reports whether a is the more current of two groups of one machine.
 func Supersedes(a, b *rpc.GroupStatus) bool {
-	if copied := hasProtector(a); copied != hasProtector(b) {
+	if away := a.GetMachine().GetLive() != nil; away != (b.GetMachine().GetLive() != nil) {
+		return away
+	}
+	if copied := HasProtector(a); copied != HasProtector(b) {
 		return copied
 	}
 	return a.GetHeadTime() > b.GetHeadTime()
 }
 
-// hasProtector reports whether the group's gateway received rounds when it last reported. The lag of a machine's copy is the age of its
-// newest round, so a lag of zero means that the gateway does not know that the group is such a copy.
-func hasProtector(g *rpc.GroupStatus) bool {
-	c := g.GetContact()
-	return g.GetMachine().GetProtector() != "" && !c.GetPolicy().GetRetired() && (c == nil || c.LagMs == nil || c.GetLagMs() > 0)
+// HasProtector reports whether the group's gateway expects rounds of its machine.
+func HasProtector(g *rpc.GroupStatus) bool {
+	return g.GetMachine().GetProtector() != "" && !g.GetContact().GetPolicy().GetRetired()
+}
+
+// Adopted reports whether a gateway has taken the group of a machine that still lives on the disks of its failover.
+func Adopted(g *rpc.GroupStatus) bool {
+	m := g.GetMachine()
+	return !FailedOver(g) && m.GetKind() != "" && m.GetLive() != nil && !m.GetLive().GetCutover()
+}
+
+// FailoverTerm returns the term at which the group was fenced by the failover that is still in force, or 0. Unlike the group's own
+// term, it outlasts a recovery of the cluster and the protection of the machine at the standby site.
+func FailoverTerm(g *rpc.GroupStatus) uint64 {
+	switch live := g.GetMachine().GetLive(); {
+	case live != nil && (FailedOver(g) || Adopted(g)):
+		return live.GetTerm()
+	case FailedOver(g):
+		return g.GetTerm()
+	}
+	return 0
+}
+
+// Place converts the place of a machine at the standby site.
+func Place(p *rpc.MachinePlace) api.MachinePlace {
+	at := p.GetPoint()
+	out := api.MachinePlace{Node: p.GetNode(), Host: p.GetHypervisor(), Domain: p.GetDomain(), Libvirt: p.GetLibvirt(), Clone: p.GetClone(),
+		Disks: placeDisks(p.GetDisks()), Since: Time(p.GetSince()),
+		Point: api.Point{Timeline: at.GetTimeline(), End: at.GetEnd(), Digest: at.GetDigest(), Time: Time(at.GetTime())}}
+	if p.GetRunning() {
+		out.Power = rpc.SightingRunning
+	}
+	return out
+}
+
+// Home converts the home of a machine.
+func Home(h *rpc.MachineHome) api.MachinePlace {
+	return api.MachinePlace{Gateway: h.GetGateway(), Host: h.GetHost(), Domain: h.GetDomain(), Libvirt: h.GetLibvirt(), Disks: placeDisks(h.GetDisks())}
+}
+
+// LivePlace returns the one place where a machine may run.
+func LivePlace(m *rpc.MachineRecord) api.MachinePlace {
+	if m.GetLive() != nil {
+		return Place(m.GetLive())
+	}
+	return Home(m.GetHome())
+}
+
+func placeDisks(disks []*rpc.MachineDisk) (out []api.MachinePlaceDisk) {
+	for _, d := range disks {
+		out = append(out, api.MachinePlaceDisk{Volume: d.GetVolume(), Kind: d.GetKind(), Path: d.GetPath()})
+	}
+	return out
+}
+
+// Time converts Unix nanoseconds, of which 0 means no time.
+func Time(nanoseconds int64) time.Time {
+	if nanoseconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanoseconds)
+}
+
+// OtherCopies returns the places other than its live place where a machine is running or paused.
+func OtherCopies(m *rpc.MachineRecord) (out []api.MachinePlace) {
+	for _, seen := range m.GetSightings() {
+		if seen.GetState() != rpc.SightingRunning && seen.GetState() != rpc.SightingPaused {
+			continue
+		}
+		place := api.MachinePlace{Gateway: seen.GetGateway()}
+		if place.Gateway == m.GetHome().GetGateway() {
+			place = Home(m.GetHome())
+		}
+		place.Power, place.Since = seen.GetState(), Time(seen.GetSince())
+		out = append(out, place)
+	}
+	for _, p := range m.GetFormer() {
+		if p.GetRunning() {
+			out = append(out, Place(p))
+		}
+	}
+	return out
+}
+
+// TwoCopies describes the first of OtherCopies, or returns "" if there is none.
+func TwoCopies(m *rpc.MachineRecord) string {
+	others := OtherCopies(m)
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("machine %s belongs at %s, but another copy is %s at %s", m.GetName(), LivePlace(m).Text(), others[0].Power, others[0].Text())
+}
+
+// TwoCopiesAction returns the advice for TwoCopies.
+func TwoCopiesAction(m *rpc.MachineRecord) string {
+	return api.Step("shut down the other copy, whose writes are not protected; to see both places", "weir machine show "+shell.Word(m.GetName()))
+}
+
+// ProtectAgainCommand returns the command with which a gateway resumes the rounds of a machine into its group of the given name.
+func ProtectAgainCommand(m *rpc.MachineRecord, group string) string {
+	if m.GetKind() != api.SourceVM {
+		return "weir protect enroll " + shell.Word(group) + " --reuse"
+	}
+	place, words := LivePlace(m), []string{"weir", "protect", "vm", group, "--reuse"}
+	if place.Domain != "" && place.Domain != group {
+		words = []string{"weir", "protect", "vm", place.Domain, "--as", group, "--reuse"}
+	}
+	if place.Libvirt != "" && place.Libvirt != "qemu:///system" {
+		words = append(words, "--libvirt", place.Libvirt)
+	}
+	return shell.Join(words...)
+}
+
+// NameMachine adds the name and the interval of a machine to the status of its group.
+func NameMachine(out *api.Group, m *rpc.MachineRecord) {
+	if out.Machine = m.GetName(); m.GetKind() != "" {
+		out.RoundSeconds = float64(m.GetEveryMs()) / 1000
+	}
+}
+
+// lacksProtector reports whether g is the copy of a machine that nothing updates. seen is the cluster's status of g.
+func lacksProtector(g api.Group, seen *rpc.GroupStatus) bool {
+	if seen.GetMachine().GetKind() == "" {
+		return false
+	}
+	if g.Gateway != nil {
+		return !HasProtector(seen)
+	}
+	return g.Protection == nil || g.Protection.Ended()
 }

@@ -58,6 +58,14 @@ func Recovery(g api.Group, p Protection) api.Recovery {
 		r.State, r.Rule, r.Reason, r.Action = state, rule, reason, action
 		return r
 	}
+	machine, abandoned := p.Cluster.GetMachine(), lacksProtector(g, p.Cluster)
+	if abandoned {
+		r.Loss = api.Loss{}
+	}
+	if text := TwoCopies(machine); text != "" {
+		countDisks(&r, p)
+		return set(api.RecoveryUnprotected, api.RuleTwoCopies, text, TwoCopiesAction(machine))
+	}
 	if e := g.Elsewhere; e != nil {
 		r.StandbyUnknown = false // the machines run on the disks
 		switch {
@@ -100,6 +108,9 @@ func Recovery(g api.Group, p Protection) api.Recovery {
 	case unreadable:
 		return set(api.RecoveryUnprotected, api.FaultNodeLacks, "the newest recovery points of group "+name+" cannot be read, because data at the provider is damaged",
 			api.Step("check the disks of the provider nodes; the gateway resends the affected blocks automatically. To repair from other nodes", "weir scrub"))
+	case abandoned:
+		return set(api.RecoveryUnprotected, api.RuleUnprotected, "nothing copies machine "+machine.GetName()+", so a failover would lose all that it has written since its last round",
+			api.Step("to protect it again"+onGateway(g), ProtectAgainCommand(machine, g.Name)))
 	case !g.LagUnknown && g.LagSeconds > r.LagLimitSeconds:
 		return set(api.RecoveryBehind, api.RuleLag, fmt.Sprintf("group %s is %s behind, more than its limit of %s", name, api.Age(g.LagSeconds), api.Age(r.LagLimitSeconds)),
 			api.Step("to see what slows it down"+onGateway(g), "weir group lag "+shell.Word(g.Name)))
@@ -153,6 +164,8 @@ func Loss(g api.Group) api.Loss {
 		return api.Loss{Known: true, Seconds: g.LagSeconds}
 	case c.LagSeconds == nil || g.Elsewhere != nil: // the lag of a fenced group says nothing about the time of the fence
 		return api.Loss{}
+	case g.RoundSeconds > 0 && !g.GatewayMissed(): // the machine runs on without its gateway
+		return api.Loss{Known: true, Seconds: *c.LagSeconds + c.UnheardSeconds}
 	case c.Current():
 		return api.Loss{Known: true, Seconds: *c.LagSeconds}
 	}

@@ -46,8 +46,8 @@ func (g *Group) act(f Record) replicate.Act {
 	case actTakeover:
 		return replicate.Takeover
 	}
-	// A setting applies to every group at every start, so it must not undo a cutover.
-	if cutOver := f.ReadOnly != nil && errors.Is(f.ReadOnly.err(), ErrMoved); g.Proc.Config.Takeover && !cutOver {
+	// A setting applies to every group at every start, so it must not undo a cutover or a failover.
+	if left := f.ReadOnly != nil && (f.ReadOnly.FailedOver || errors.Is(f.ReadOnly.err(), ErrMoved)); g.Proc.Config.Takeover && !left {
 		return replicate.Takeover
 	}
 	return replicate.None
@@ -120,6 +120,9 @@ func (g *Group) CheckDecision(a api.GroupAct) error {
 	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, divergenceAdvice(g.Name, g.Diverged.Get()))
 }
 
+// HasWriter reports whether a host has attached one of the volumes, and can write to it.
+func (g *Group) HasWriter() bool { return g.checkNoWriters() != nil }
+
 // checkNoWriters refuses to replace a group while hosts write to its volumes. A read-only group has no writers.
 func (g *Group) checkNoWriters() error {
 	if g.Diverged.Get() != nil {
@@ -143,6 +146,9 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 	st, err := g.Cluster.Calls.Status(ctx, &rpc.StatusRequest{})
 	if err != nil {
 		return ident.GroupID{}, apierr.FromCluster(err)
+	}
+	if c := describe.FindMachine(st.GetGroups(), from); c != nil {
+		from = describe.UUID(c.GetGroup())
 	}
 	own, named := present.String(), g.Proc.CertName+"/"+g.Name
 	// Among groups with the same name, prefer the current one: deleted groups have no volumes, and replaced groups have older points.

@@ -185,7 +185,7 @@ func (g *Group) startShipper() error {
 	g.Remote = remote
 	g.comparing = &compareProgress{Content: remote, at: make(map[ident.VolumeID]int64)}
 	g.Shipper = replicate.NewShipper(replicate.Options{
-		Group: g.Path, GroupName: g.Name, Provider: remote, Content: g.comparing, ConfirmFence: remote.ConfirmFence,
+		Group: g.Path, GroupName: g.Name, Provider: g.provider(file), Content: g.comparing, ConfirmFence: remote.ConfirmFence,
 		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
 		OnCluster: func(c ident.ClusterID) error {
 			return g.Record.Change(func(f *Record) { f.Cluster = c })

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -33,6 +34,8 @@ func (p *divergence) Get() error {
 type readOnly struct {
 	Kind   string `json:"kind"` // a name from divergenceKinds
 	Reason string `json:"reason"`
+
+	FailedOver bool `json:"failed_over,omitempty"`
 }
 
 // ErrMoved means that a group is read-only because it was cut over as planned.
@@ -111,6 +114,8 @@ func (g *Group) RecordReadOnly(reason error) error {
 	if why == nil {
 		return nil
 	}
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	why.FailedOver = errors.Is(reason, errFailedOver) || describe.FailoverTerm(seen) != 0
 	return g.Record.Change(func(f *Record) {
 		if f.ReadOnly = why; !g.superseded(f) {
 			f.Act = ActNone
@@ -132,6 +137,8 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 		}
 	}
 	switch e := g.DescribeRelocation(); {
+	case e != nil && e.FailedOver && e.Holder != "":
+		why, action = "it was failed over, and gateway "+e.Holder+" protects its machine", e.Action()
 	case e != nil:
 		why, action = "it was failed over, and nothing protects its machines", e.Action()
 	case errors.Is(err, ErrMoved):

@@ -127,9 +127,15 @@ func (s *Set) Entry(name string) (*Entry, error) {
 	return nil, fmt.Errorf("%w: group %q", api.ErrNotFound, name)
 }
 
-// Find returns the serving group with the given name or UUID.
+// Find returns the serving group with the given name or UUID, or else that of the machine with the name.
 func (s *Set) Find(name string) (*Group, error) {
 	entry, err := s.Entry(name)
+	if errors.Is(err, api.ErrNotFound) {
+		seen, _, _ := s.Cluster.Latest()
+		if own := s.Named(describe.UUID(describe.FindMachine(seen.GetGroups(), name).GetGroup())); own != nil {
+			return own.Serving()
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -159,6 +165,9 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 		if g.GetName() == name || describe.GroupName(g) == name {
 			found = append(found, g)
 		}
+	}
+	if g := describe.FindMachine(st.GetGroups(), name); g != nil && len(found) != 1 {
+		found = []*rpc.GroupStatus{g}
 	}
 	if len(found) == 0 {
 		return ident.GroupID{}, "", fmt.Errorf("%w: group %q", api.ErrNotFound, name)

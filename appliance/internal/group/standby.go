@@ -103,6 +103,7 @@ func (g *Group) describeRecovery(out *api.Group) {
 			out.Standby.Except = append(out.Standby.Except, v.Name())
 		}
 	}
+	describe.NameMachine(out, seen.GetMachine())
 	out.Recovery = describe.Recovery(*out, p)
 }
 

@@ -187,6 +187,9 @@ func (g *Group) DescribeRelocation() *api.Elsewhere {
 		if e := describe.DescribeRelocation(c); e != nil {
 			out = e
 		} else if c.GetGatewayName() != g.Proc.CertName && !describe.Lacked(c) {
+			if describe.Adopted(c) {
+				out = describe.Relocation(c)
+			}
 			out.Holder = c.GetGatewayName()
 		}
 	}

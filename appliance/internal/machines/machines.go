@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -29,10 +30,26 @@ type Service struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
 	groups  Groups
+
+	// These are set before Start. Home and Failback may be nil.
+	Status      func() api.Status
+	Protections Protections
+	Unprotected func() []api.UnprotectedVM
+	Home        func(group string) *rpc.MachineHome            // describes a protected VM of this host without blocking, or returns nil
+	Failback    func(groupID string) (reason, next, at string) // the reason is empty unless the machine is in a failback
+
+	lastKnown atomic.Pointer[rpc.StatusReply]
+}
+
+// Protections is the part of protection.Service that this package uses.
+type Protections interface {
+	Protection(name string) (api.Protection, error)
+	Identities() map[string]string
 }
 
 // Groups is the part of group.Set that this package uses.
 type Groups interface {
+	Serving() []*group.Group
 	Find(name string) (*group.Group, error)
 	ID(ctx context.Context, name string) (ident.GroupID, string, error)
 }

@@ -89,6 +89,12 @@ func (s *Overview) health(groups []api.Group) api.Health {
 	if h.State == api.HealthOK {
 		h = recoveryHealth(groups)
 	}
+	if h.State == api.HealthOK && len(groups) > 0 {
+		h = s.machineHealth(groups)
+	}
+	if i := slices.IndexFunc(groups, func(g api.Group) bool { return g.Recovery.Rule == api.RuleTwoCopies }); i >= 0 && (h.Rule == api.RuleReadOnly || h.Rule == api.RuleUnprotected) {
+		h = recoveryHealth(groups[i : i+1])
+	}
 	if h.State == api.HealthOK || pair.State == api.HealthFailed || s.proc.Secondary != nil {
 		h = pair
 	}
@@ -177,6 +183,7 @@ func (s *Overview) Status() api.Status {
 		st.Groups, st.Volumes = describe.Groups(seen, disks, st.Now)
 	}
 	countStalled(st.Groups, disks)
+	st.SiteRisk = s.siteRisk()
 	st.Health = s.health(st.Groups)
 	if s.proc.HasGateway() && len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
 		if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {

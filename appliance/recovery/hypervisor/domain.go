@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -195,6 +196,25 @@ func (d Domain) Resume(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// SetAutostart sets whether the machine starts when its host boots.
+func (d Domain) SetAutostart(ctx context.Context, on bool) error {
+	var flag int32
+	if on {
+		flag = 1
+	}
+	return d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error { return l.DomainSetAutostart(dom, flag) })
+}
+
+// UsesClone reports whether the machine has a disk on the export VOLUME@clone.
+func (d Domain) UsesClone(ctx context.Context, clone string) (uses bool, err error) {
+	err = d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		text, err := l.DomainGetXMLDesc(dom, 0)
+		uses = clone != "" && strings.Contains(text, "@"+clone+"'")
+		return err
+	})
+	return uses, err
 }
 
 // Remove powers the machine off and deletes its definition and its file of UEFI variables, but not its disks. It succeeds without

@@ -40,6 +40,11 @@ func (m *machine) await(ctx context.Context, resumed bool) error {
 	if err := m.domain.Resume(ctx); err != nil {
 		return failed("It could not be started", err)
 	}
+	if m.kind != api.RunDrill {
+		if err := m.domain.SetAutostart(ctx, true); err != nil {
+			m.warn("It will not start when its host boots: %s.", printable(err.Error(), maxErrorText))
+		}
+	}
 	if err := m.runChecks(ctx, record, deadline); err != nil {
 		return err
 	}

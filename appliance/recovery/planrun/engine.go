@@ -46,6 +46,13 @@ type Prepared struct {
 	// Disks locates each volume of the definition by its name.
 	Disks    map[string]hostconfig.Disk
 	Warnings []string
+
+	// InUse says that a machine has the disks open. Unless that is the run's own domain, the run must not start another.
+	InUse bool
+	// Restart says that the domain has run before. It keeps its definition, which an operator may have changed, unless that refers to
+	// DeletedClone.
+	Restart      bool
+	DeletedClone string
 }
 
 // Engine executes runs. Different runs may execute concurrently.

@@ -3,6 +3,7 @@ package planrun
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -250,11 +251,39 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 		m.connectToBridges(&hardware)
 	}
 	if state <= hypervisor.Off {
-		if err := m.domain.Define(ctx, hardware); err != nil {
+		if err := m.awaitUnused(ctx); err != nil {
+			return err
+		}
+		if err := m.define(ctx, hardware, state); err != nil {
 			return err
 		}
 	}
 	return m.domain.Create(ctx)
+}
+
+func (m *machine) define(ctx context.Context, hardware hostconfig.Machine, state hypervisor.State) error {
+	if m.prepared.Restart && state == hypervisor.Off {
+		if outdated, err := m.domain.UsesClone(ctx, m.prepared.DeletedClone); err != nil || !outdated {
+			return err
+		}
+	}
+	return m.domain.Define(ctx, hardware)
+}
+
+// releaseGrace is how long the connections of a machine that was just powered off may stay open.
+const releaseGrace = 5 * time.Second
+
+// awaitUnused returns an error if another machine keeps the disks open.
+func (m *machine) awaitUnused(ctx context.Context) error {
+	for giveUp := time.Now().Add(releaseGrace); m.prepared.InUse; {
+		if time.Now().After(giveUp) {
+			return errors.New("a machine that the plan did not start is running on its disks; keep that one and add --skip, or shut it down and repeat the command")
+		}
+		if err := cmp.Or(sleep(ctx, time.Second), m.prepare(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // adopt takes over a machine that an earlier execution has created.

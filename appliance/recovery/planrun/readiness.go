@@ -52,6 +52,27 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 	return c.Readiness
 }
 
+// NotRunning returns the groups whose machines a run has started, and that are off or cannot be found now.
+func (e *Engine) NotRunning(ctx context.Context, run api.Run) (groupIDs []string) {
+	hosts := newHostSet(e.Hypervisors)
+	defer hosts.close()
+	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
+	defer cancel()
+	for _, m := range run.Machines {
+		if m.Domain == "" {
+			continue
+		}
+		state := hypervisor.Absent
+		if h := hosts[m.Hypervisor]; h != nil {
+			state, _ = h.Domain(m.Domain, run.ID).State(ctx) // the attempt to start it reports the error
+		}
+		if state <= hypervisor.Off {
+			groupIDs = append(groupIDs, m.GroupID)
+		}
+	}
+	return groupIDs
+}
+
 // definitionWarnings lists each warning of the definitions once, with its machines. The rarest come first, because most VMs have
 // a harmless one, such as that about a CD drive.
 func definitionWarnings(groups []string, definitions map[string]api.MachineDefinition) (texts []string) {

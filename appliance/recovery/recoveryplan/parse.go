@@ -37,7 +37,8 @@ const (
 
 // Site lists the names that a plan may use.
 type Site struct {
-	Groups      []string          // as GATEWAY/GROUP
+	Groups      []string          // as GATEWAY/GROUP, or as the name of the group's machine
+	IDs         map[string]string // equal for the names of one group; may be nil
 	Planned     map[string]string // the name of the plan that a group is already in
 	Hypervisors []string
 	Hooks       []string
@@ -55,6 +56,7 @@ type planFile struct {
 
 type machineKeys struct {
 	Group    string          `yaml:"group"`
+	Machine  string          `yaml:"machine"`
 	On       string          `yaml:"on"`
 	Memory   config.Size     `yaml:"memory"`
 	CPUs     int             `yaml:"cpus"`
@@ -210,6 +212,10 @@ func (v *validator) seconds(n *yaml.Node, key string, d config.Duration) float64
 }
 
 func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
+	if keys.Group != "" && keys.Machine != "" {
+		v.fail(n, "machine", "give either machine or group, not both")
+	}
+	keys.Group = cmp.Or(keys.Group, keys.Machine)
 	m := api.PlanMachine{Group: keys.Group, Memory: int64(keys.Memory), CPUs: keys.CPUs, Optional: keys.Optional,
 		WithinSeconds: v.seconds(n, "within", cmp.Or(keys.Within, config.Duration(defaultWithin))), WaitSeconds: v.seconds(n, "wait", keys.Wait)}
 	v.checkGroup(n, keys.Group)
@@ -242,10 +248,11 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 }
 
 func (v *validator) checkGroup(n *yaml.Node, group string) {
-	other, seen := v.site.Planned[group], v.lines[group]
+	id := cmp.Or(v.site.IDs[group], group)
+	other, seen := v.site.Planned[group], v.lines[id]
 	switch {
 	case group == "":
-		v.fail(n, "group", "the machine has no group: add group: GATEWAY/GROUP")
+		v.fail(n, "group", "the machine has no group: add group: GATEWAY/GROUP, or machine: NAME")
 	case !slices.Contains(v.site.Groups, group):
 		hint := "weir recovery list shows the groups"
 		if i := slices.IndexFunc(v.site.Groups, func(g string) bool { return strings.HasSuffix("/"+g, "/"+strings.ToLower(group)) }); i >= 0 {
@@ -257,5 +264,5 @@ func (v *validator) checkGroup(n *yaml.Node, group string) {
 	case other != "" && other != v.name:
 		v.fail(n, "group", "group %s is already in plan %s, and two plans could start its machine twice", group, other)
 	}
-	v.lines[group] = cmp.Or(seen, cmp.Or(child(n, "group"), n).Line)
+	v.lines[id] = cmp.Or(seen, cmp.Or(child(n, "group"), n).Line)
 }

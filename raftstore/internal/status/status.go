@@ -91,6 +91,9 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	if q.GetNoGroups() {
 		return r, nil
 	}
+	if who.Role != rights.Gateway {
+		r.Hosts = consensus.View(s.raft, (*meta.State).HostRecords)
+	}
 	groups := s.groups(who, q, reports)
 	readability := members.ReadabilityIn(r.Nodes, reports)
 	for _, g := range groups {
@@ -109,6 +112,9 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 			}
 			g.status.Volumes = convert.FromVolumes(c.Volumes)
 		}
+		if r.Changes && g.status.GetMachine().GetVersion() <= q.GetKnownMachines() {
+			g.status.Machine = nil
+		}
 		r.Groups = append(r.Groups, g.status)
 	}
 	return r, nil
@@ -122,9 +128,9 @@ type describedGroup struct {
 }
 
 // content returns the key and the content for watch.Versions. The head in the status stands for the volumes. The key changes
-// when the volumes become visible, so that the group is sent again.
+// when the volumes or the machine's record become visible, so that the group is sent again.
 func (g describedGroup) content() (key []byte, m proto.Message) {
-	return strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status
+	return strconv.AppendBool(strconv.AppendBool(g.id.UUID[:], g.head.Point.IsZero()), g.status.Machine == nil), g.status
 }
 
 // recentContact is the age up to which a watching caller sees a gateway's last call as current. Gateways call once a second.
@@ -160,6 +166,9 @@ func (s *Service) groups(who meta.Subject, q *rpc.StatusRequest, reports []*peer
 			}}
 			if !foreign {
 				d.head = head
+			}
+			if !foreign || rights.SeesMachine(st, g, who.Name) {
+				d.status.Machine = st.MachineRecord(g.ID)
 			}
 			out = append(out, d)
 		}

@@ -47,6 +47,9 @@ func (s *Coordinator) FailoverGroups(ctx context.Context, in api.FailoverGroupsR
 	if err != nil {
 		return nil, err
 	}
+	if in.At == api.LatestPoint && !s.isSnapshot(ctx, site, in) {
+		in.At = ""
+	}
 	if in.At != "" || !in.Time.IsZero() || len(in.Points) > 0 {
 		site = site.withEmptied(in.Groups)
 	}
@@ -55,6 +58,16 @@ func (s *Coordinator) FailoverGroups(ctx context.Context, in api.FailoverGroupsR
 		return nil, err
 	}
 	return s.run(ctx, site, groups, in, report)
+}
+
+// isSnapshot reports whether one of the requested groups may have a snapshot whose name is in.At.
+func (s *Coordinator) isSnapshot(ctx context.Context, site standbySite, in api.FailoverGroupsRequest) bool {
+	groups, _ := site.selectGroups(in.Groups) // the caller reports the error
+	return slices.ContainsFunc(groups, func(g *rpc.GroupStatus) bool {
+		id, _ := rpc.ToGroup(g.GetGroup())
+		p, err := s.cluster.FindPoint(ctx, id, in.At)
+		return err != nil || p.GetName() == in.At
+	})
 }
 
 // batch is the failovers of one request.
@@ -91,12 +104,13 @@ func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.G
 	if err := s.check(ctx, b, in); err != nil {
 		return nil, err
 	}
-	for _, f := range b {
+	pending := b.pending()
+	for _, f := range pending {
 		if err := f.prepare(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if err := b.execute(ctx); err != nil {
+	if err := pending.execute(ctx); err != nil {
 		return nil, err
 	}
 	return s.results(ctx, b), nil
@@ -162,12 +176,16 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsRequest) error {
 	var problems, advice []string
 	var first error
+	b = b.pending()
 	for _, f := range b {
 		errs := []error{f.planClone(ctx, in)}
 		if errs[0] == nil {
 			errs = f.missingDisks(true)
 		}
-		if err := f.allowed(); err != nil && !in.DryRun {
+		if err := cmp.Or(s.checkIdle(f), f.allowed()); err != nil && !in.DryRun {
+			errs = []error{err}
+		}
+		if err := f.checkOneCopy(); err != nil {
 			errs = []error{err}
 		}
 		for _, err := range errs {
@@ -189,6 +207,16 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 	}
 	return api.Advise(fmt.Errorf("%w: nothing was failed over:\n%s", api.ErrConflict, strings.Join(problems, "\n")), "%s", api.Steps(advice...))
 }
+
+func (s *Coordinator) checkIdle(f *failover) error {
+	if s.Busy == nil || f.in.Force {
+		return nil
+	}
+	return s.Busy(f.plan.ID)
+}
+
+// pending returns the failovers that are not settled.
+func (b batch) pending() batch { return slices.DeleteFunc(slices.Clone(b), (*failover).settled) }
 
 // execute fences the groups and releases their disks. A group that fails does not stop the others.
 func (b batch) execute(ctx context.Context) error {

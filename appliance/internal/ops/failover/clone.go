@@ -100,7 +100,7 @@ func (s standbySite) addClone(plan *api.Failover, g *rpc.GroupStatus, rec *clone
 		plan.Disks = slices.DeleteFunc(plan.Disks, func(d api.Disk) bool { return cloned(d.Volume) })
 	}
 	switch {
-	case !describe.FailedOver(g):
+	case s.fenceTerm(g) == 0:
 	case !startable(plan.Clone):
 		plan.State = api.FailoverFenced
 	case rec.Chosen:
@@ -167,6 +167,10 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 		in.Instant = true
 	} else if err := f.checkUnrecordedDisks(); err != nil {
 		return err
+	} else if live := f.group.GetMachine().GetLive(); f.point == nil && live.GetPoint().GetChosen() && f.plan.State == api.FailoverFenced {
+		if f.point, err = f.cluster.ExactPoint(ctx, f.id, describe.Place(live).Point); err != nil {
+			return err
+		}
 	}
 	if f.point == nil && !in.Instant {
 		return nil
@@ -189,10 +193,17 @@ func (f *failover) planClone(ctx context.Context, in api.FailoverGroupsRequest) 
 func (f *failover) firstCloneName() string { return "failover-" + f.plan.ID[:8] }
 
 // checkUnrecordedDisks refuses a fenced group that has the disks of a failover at this node, but no record for its term. The records may be
-// lost, or a recovery of the cluster may have changed the term.
+// lost, or the cluster may have been recovered before it kept records of machines.
 func (f *failover) checkUnrecordedDisks() error {
 	if _, recorded := f.site.recordedLoss(f.group); recorded || f.in.Force || f.plan.State != api.FailoverFenced {
 		return nil
+	}
+	if live := f.group.GetMachine().GetLive(); live != nil {
+		rec, err := f.site.released(f.group)
+		if len(rec.Disks) == 0 && slices.ContainsFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return !f.site.isStandby(d) }) {
+			return cmp.Or(err, f.secondCopy(live))
+		}
+		return err
 	}
 	earlier, err := readRecord[cloneRecord](f.site.recordDir(f.group), cloneFile)
 	name := cmp.Or(earlier.Name, f.firstCloneName())
@@ -346,7 +357,7 @@ func (f *failover) serveClone(ctx context.Context) error {
 	return f.until(ctx, func() (bool, error) {
 		switch c := f.plan.Clone; {
 		case c == nil:
-			return false, fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
+			return false, f.takenError()
 		case c.Filled && c.Total > 0 && c.Volumes[0].Attach.NBD == "":
 			// The machine will write to the files, which the clone would report as damage.
 			return false, f.site.clones.DeleteClone(ctx, c.Name, false)
@@ -363,14 +374,14 @@ func (f *failover) serveClone(ctx context.Context) error {
 
 func (f *failover) createClone(ctx context.Context) error {
 	if !describe.FailedOver(f.group) {
-		return fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
+		return f.takenError()
 	}
 	point, err := f.clonePoint(ctx) // the newest point may have changed until the fence
 	if err != nil {
 		return err
 	}
 	rec := f.planned
-	rec.Term, rec.Point = f.group.GetTerm(), describePoint(point)
+	rec.Term, rec.Point = f.site.fenceTerm(f.group), describePoint(point)
 	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), cloneFile, *rec); err != nil {
 		return err
 	}

@@ -28,6 +28,10 @@ type Groups interface {
 	Up() error
 	// Status returns the state of the groups as this node knows it, which may be behind the leader.
 	Status(ctx context.Context) (*rpc.StatusReply, error)
+	// Cached returns the recent state of the groups and the standby disks without a call, or nothing.
+	Cached() ([]*rpc.GroupStatus, []api.Disk)
+	// ChangeMachine changes the record of a group's machine, as cluster.Client.ChangeMachine does.
+	ChangeMachine(ctx context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error)
 	// OpenSession gives a group to a new holder, in a new term.
 	OpenSession(ctx context.Context, in *rpc.OpenSessionRequest) (*rpc.OpenSessionReply, error)
 	// ContinueDefinition gives the future points of g the machine definition of point.
@@ -139,4 +143,16 @@ func (c clusterAdapter) DataBytes(ctx context.Context, p *rpc.PointInfo, volume 
 	}
 	n, err := d.DataBytes(ctx)
 	return n, apierr.FromCluster(err)
+}
+
+func (c clusterAdapter) ChangeMachine(ctx context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error) {
+	return c.client.ChangeMachine(ctx, group, change)
+}
+
+func (c clusterAdapter) Cached() ([]*rpc.GroupStatus, []api.Disk) {
+	st, disks, err := c.client.Latest()
+	if err != nil || st.GetLeader() == "" {
+		return nil, nil
+	}
+	return st.GetGroups(), describe.Disks(disks, nil)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -39,6 +38,9 @@ type Coordinator struct {
 	clones  Clones
 	gate    *gate.Gate // shared by all groups
 	space   func(path string) reserve.Space
+
+	// Busy returns why the machine of a group must not be failed over without force. It is set before the start, and may be nil.
+	Busy func(groupID string) error
 }
 
 // New returns the failover service of a provider node.
@@ -84,6 +86,7 @@ func (f *failover) load(site standbySite) error {
 	if err != nil {
 		return err
 	}
+	site.again = f.point != nil && describe.Adopted(g) && describePoint(f.point).Digest != g.GetMachine().GetLive().GetPoint().GetDigest()
 	f.site, f.group, f.id = site, g, id
 	if f.planned == nil {
 		f.plan, err = site.plan(g, f.in)
@@ -94,6 +97,11 @@ func (f *failover) load(site standbySite) error {
 		site.addClone(&f.plan, g, f.planned)
 	}
 	return err
+}
+
+// settled reports whether the machine was failed over at this node and is protected there, so that only its disks are left to report.
+func (f *failover) settled() bool {
+	return describe.Adopted(f.group) && f.plan.State == api.FailoverDone
 }
 
 // allowed refuses a group whose machines may still be running.
@@ -129,9 +137,9 @@ func (f *failover) prepare(ctx context.Context) error {
 
 // finish serves the clone of a fenced group, if it needs one. It brings the standby disks to the newest point, and releases them.
 func (f *failover) finish(ctx context.Context) error {
-	steps := []func(context.Context) error{f.serveClone, f.ready, f.compare, f.release, f.refresh}
+	steps := []func(context.Context) error{f.recordPlace, f.serveClone, f.ready, f.compare, f.recordPlace, f.release, f.refresh}
 	if f.onlyClone {
-		steps = steps[:1]
+		steps = steps[:2]
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -144,14 +152,12 @@ func (f *failover) finish(ctx context.Context) error {
 // addDisks adds the requested paths as standby disks at this node, unless they already are standby disks.
 func (f *failover) addDisks(ctx context.Context) error {
 	for _, v := range f.group.GetVolumes() {
-		d := &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(), VolumeName: v.GetName(), Node: f.site.node, Kind: "raw",
+		d := &rpc.Disk{Group: f.group.GetGroup(), Volume: v.GetVolume(), VolumeName: v.GetName(), Node: f.site.node,
 			Place: f.in.Disks[v.GetName()], Policy: config.DiskPolicies[0]}
 		if d.Place == "" || v.GetPartial() || !slices.Contains(f.plan.Lacking, v.GetName()) {
 			continue
 		}
-		if info, err := os.Stat(d.Place); err == nil && info.Mode()&os.ModeDevice != 0 {
-			d.Kind = "block"
-		}
+		d.Kind = kindOf(d.Place)
 		if err := f.cluster.AddDisk(ctx, f.id, d); err != nil {
 			return err
 		}
@@ -176,8 +182,6 @@ func (f *failover) missingDisks(adding bool) (errs []error) {
 			if !filepath.IsAbs(place) {
 				errs = append(errs, api.Advise(fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, place), "give the absolute path on this node"))
 			}
-		case f.plan.State == api.FailoverFenced:
-			errs = append(errs, fmt.Errorf("%w (if the group was failed over at another node, that node lists its disks)", f.site.missingDiskError(f.group, v)))
 		default:
 			errs = append(errs, f.site.missingDiskError(f.group, v))
 		}
@@ -236,7 +240,7 @@ func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 func (f *failover) ready(ctx context.Context) error {
 	return f.until(ctx, func() (bool, error) {
 		if !describe.FailedOver(f.group) {
-			return false, fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
+			return false, f.takenError()
 		}
 		p := api.Progress{What: stepReady, Unit: "bytes"}
 		for _, d := range f.plan.Disks {
@@ -266,7 +270,7 @@ func (f *failover) compare(ctx context.Context) error {
 
 // release detaches the chosen disks. The group's other standby disks stay attached for the gateway that takes the group next.
 func (f *failover) release(ctx context.Context) error {
-	term, disks := f.group.GetTerm(), f.plan.Disks
+	term, disks := f.site.fenceTerm(f.group), f.plan.Disks
 	if f.plan.State == api.FailoverDone && !slices.ContainsFunc(disks, f.site.follows) {
 		return nil
 	}
@@ -290,8 +294,8 @@ func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) e
 	}
 	before := *rec
 	switch {
-	case f.group.GetTerm() != rec.Term:
-		return fmt.Errorf("%w: gateway %s has taken the group in the meantime", api.ErrConflict, f.plan.Gateway)
+	case !describe.FailedOver(f.group) || f.site.fenceTerm(f.group) != rec.Term:
+		return f.takenError()
 	case slices.ContainsFunc(rec.Disks, func(x api.Disk) bool { return x.ID == d.ID }):
 	case !f.site.follows(d):
 		return fmt.Errorf("%w: it was detached in the meantime, so its content is not known", api.ErrConflict)

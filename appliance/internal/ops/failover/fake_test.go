@@ -2,6 +2,7 @@ package failover
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -46,6 +47,7 @@ type fakeSite struct {
 	filling                  map[string]func() error
 	host                     string // has attached every clone
 	lostAtPoints, lostInFill api.VolumeRanges
+	tooOld                   bool // the cluster keeps no records of machines
 	noNBD                    bool
 	changes                  []string                // the calls that have changed something, such as "fence shop"
 	before                   map[string]func() error // by call; runs once, with mu held, and its error fails the call
@@ -193,6 +195,9 @@ func (s *fakeSite) OpenSession(_ context.Context, in *rpc.OpenSessionRequest) (*
 		return nil, errors.New("the group has another holder")
 	}
 	g.Gateway, g.Term, s.changes = in.Gateway, g.Term+1, append(s.changes, "fence "+g.Name)
+	if !s.tooOld {
+		g.Machine = &rpc.MachineRecord{Name: g.Name, Live: &rpc.MachinePlace{Node: s.proc.CertName, Term: g.Term}}
+	}
 	return &rpc.OpenSessionReply{Term: g.Term, Head: g.Head}, nil
 }
 
@@ -211,7 +216,9 @@ func (s *fakeSite) newest(group ident.GroupID, matches func(*rpc.PointInfo) bool
 }
 
 func (s *fakeSite) FindPoint(_ context.Context, group ident.GroupID, name string) (*rpc.PointInfo, error) {
-	return s.newest(group, func(p *rpc.PointInfo) bool { return p.Name == name || fmt.Sprint(p.Point.End) == name })
+	return s.newest(group, func(p *rpc.PointInfo) bool {
+		return name == api.LatestPoint || p.Name == name || fmt.Sprint(p.Point.End) == name
+	})
 }
 
 func (s *fakeSite) PointAt(_ context.Context, group ident.GroupID, t, _ time.Time) (*rpc.PointInfo, error) {
@@ -310,4 +317,16 @@ func (s *fakeSite) LostRanges(context.Context, *rpc.PointInfo) (api.VolumeRanges
 // DataBytes reports every volume as half full.
 func (s *fakeSite) DataBytes(context.Context, *rpc.PointInfo, string) (int64, error) {
 	return 512 << 10, nil
+}
+
+func (s *fakeSite) Cached() ([]*rpc.GroupStatus, []api.Disk) { return s.groups, s.disks }
+
+func (s *fakeSite) ChangeMachine(_ context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error) {
+	defer s.lock()()
+	g := s.groupOf(group.UUID[:])
+	if err := s.enter("record " + g.Name); err != nil || s.tooOld {
+		return nil, cmp.Or(err, rpc.ErrTooOld)
+	}
+	g.Machine = cmp.Or(g.Machine, &rpc.MachineRecord{})
+	return g.Machine, change(g.Machine)
 }

@@ -27,6 +27,7 @@ type standbySite struct {
 	emptied    []*rpc.GroupStatus // groups whose newest point has no volume; only a failover to an earlier point can use them
 	disks      []api.Disk
 	clones     Clones
+	again      bool // the failover is of a machine that is protected at this node's site, and to another point than its last one
 }
 
 func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) (standbySite, error) {
@@ -87,8 +88,15 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 		p, err := site.plan(g, api.FailoverRequest{})
 		if err != nil {
 			p.State, p.Disks, p.Lacking, p.Exempt, p.Error = api.FailoverFenced, []api.Disk{}, nil, nil, err.Error()
+		} else if site.elsewhere(g) {
+			p.State, p.Disks, p.Clone, p.Lacking, p.Exempt = api.FailoverFenced, []api.Disk{}, nil, nil, nil
 		} else if p.Clone != nil || len(g.GetLost()) > 0 { // the other groups need no call
 			p.LostRanges = s.lostRanges(ctx, site, g, p)
+		}
+		if live := g.GetMachine().GetLive(); live.GetNode() == site.node { // a plan must not act on the watcher's last look
+			if p.Live.Power = ""; site.inUse(live) {
+				p.Live.Power = rpc.SightingRunning
+			}
 		}
 		out[i] = p
 	}
@@ -123,7 +131,7 @@ func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ err
 				continue
 			}
 			_, here := s.recordedLoss(g)
-			if p.State != api.FailoverMoved && !p.Retired && (p.State != api.FailoverFenced || len(p.Disks) > 0 || here) {
+			if p.State != api.FailoverMoved && !p.Retired && !s.elsewhere(g) && (p.State != api.FailoverFenced || len(p.Disks) > 0 || here) {
 				out = append(out, g)
 			}
 		}
@@ -142,7 +150,7 @@ func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ err
 	return slices.Compact(out), nil
 }
 
-// group finds a group by GATEWAY/GROUP or by UUID.
+// group finds a group by GATEWAY/GROUP, by UUID, or by the name of its machine unless a gateway has that name.
 func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 	var found []*rpc.GroupStatus
 	var ids []string
@@ -150,6 +158,10 @@ func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 		if id := describe.UUID(g.GetGroup()); describe.GroupName(g) == name || id == name {
 			found, ids = append(found, g), append(ids, id+" with a point of "+time.Unix(0, g.GetHeadTime()).Format(time.RFC3339))
 		}
+	}
+	isGateway := func(g *rpc.GroupStatus) bool { return g.GetGatewayName() == name }
+	if g := describe.FindMachine(s.groups, name); g != nil && len(found) == 0 && !slices.ContainsFunc(s.groups, isGateway) {
+		return g, nil
 	}
 	switch len(found) {
 	case 0:
@@ -164,7 +176,8 @@ func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 func (s standbySite) withEmptied(names []string) standbySite {
 	for _, g := range s.emptied {
 		name := describe.GroupName(g)
-		if slices.Contains(names, describe.UUID(g.GetGroup())) ||
+		machine := g.GetMachine().GetName()
+		if slices.Contains(names, describe.UUID(g.GetGroup())) || slices.Contains(names, machine) && describe.FindMachine(s.groups, machine) == nil ||
 			slices.Contains(names, name) && !slices.ContainsFunc(s.groups, func(x *rpc.GroupStatus) bool { return describe.GroupName(x) == name }) {
 			s.groups = append(slices.Clip(s.groups), g)
 		}
@@ -175,7 +188,7 @@ func (s standbySite) withEmptied(names []string) standbySite {
 
 // loss returns what a failover of the group would lose, or has lost. That is not known if another node has fenced the group.
 func (s standbySite) loss(g *rpc.GroupStatus) api.Loss {
-	if !describe.FailedOver(g) {
+	if s.fenceTerm(g) == 0 {
 		return describe.Loss(describe.Group(g, s.now))
 	}
 	loss, _ := s.recordedLoss(g)
@@ -210,6 +223,13 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 	if t := g.GetHeadTime(); t != 0 {
 		out.Point.Time = time.Unix(0, t)
 		out.Age = max(s.now.Sub(out.Point.Time).Seconds(), 0)
+	}
+	out.Machine, out.Kind = g.GetMachine().GetName(), g.GetMachine().GetKind()
+	if live := g.GetMachine().GetLive(); live != nil {
+		out.Live = new(describe.Place(live))
+		if describe.Adopted(g) && s.fenceTerm(g) != 0 { // the newer points are those of the machine on these disks
+			out.Point = out.Live.Point
+		}
 	}
 	out.Unreadable = describe.Unreadable(g)
 	rec, err := s.released(g)

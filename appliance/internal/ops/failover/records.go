@@ -123,7 +123,7 @@ func isFilled(dir, clone string) bool {
 // recordedLoss returns the loss that this node has recorded for the group's current failover, if it has fenced the group.
 func (s standbySite) recordedLoss(g *rpc.GroupStatus) (loss api.Loss, fencedHere bool) {
 	rec, err := readRecord[recordedLoss](s.recordDir(g), lossFile)
-	if err != nil || rec.Term != g.GetTerm() {
+	if err != nil || rec.Term == 0 || rec.Term != s.fenceTerm(g) {
 		return api.Loss{}, false
 	}
 	return rec.Loss, true
@@ -131,11 +131,11 @@ func (s standbySite) recordedLoss(g *rpc.GroupStatus) (loss api.Loss, fencedHere
 
 // released returns this node's record of the group's current failover.
 func (s standbySite) released(g *rpc.GroupStatus) (released, error) {
-	if !describe.FailedOver(g) {
+	if s.fenceTerm(g) == 0 {
 		return released{}, nil
 	}
 	rec, err := readRecord[released](s.recordDir(g), releasedFile)
-	if err != nil || rec.Term != g.GetTerm() {
+	if err != nil || rec.Term != s.fenceTerm(g) {
 		return released{}, err
 	}
 	return rec, nil
@@ -143,11 +143,11 @@ func (s standbySite) released(g *rpc.GroupStatus) (released, error) {
 
 // storedClone returns the record of the clone of the group's current failover, or nil.
 func (s standbySite) storedClone(g *rpc.GroupStatus) (*cloneRecord, error) {
-	if !describe.FailedOver(g) {
+	if s.fenceTerm(g) == 0 {
 		return nil, nil
 	}
 	rec, err := readRecord[cloneRecord](s.recordDir(g), cloneFile)
-	if err != nil || rec.Term != g.GetTerm() {
+	if err != nil || rec.Term != s.fenceTerm(g) {
 		return nil, err
 	}
 	return &rec, nil

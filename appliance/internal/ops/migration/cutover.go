@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
 	"github.com/weirstor/weir/intercept"
@@ -55,7 +56,7 @@ var errDrained = fmt.Errorf("hosts were throttled for %s", drainMax)
 // First, each disk is verified in full, unless its node knows that no other program can have written to it. Writes do not wait for
 // that. The copy of a protected machine is also compared with the machine.
 func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
-	if err := cmp.Or(c.g.CheckAccepted(ctx), c.checkDestinations(ctx, disks)); err != nil {
+	if err := cmp.Or(c.checkOneCopy(), c.g.CheckAccepted(ctx), c.checkDestinations(ctx, disks)); err != nil {
 		return err
 	}
 	if err := c.compare(ctx, disks); err != nil {
@@ -83,6 +84,15 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 		}
 		c.throttle(true)
 	}
+}
+
+// checkOneCopy refuses to move a machine of which another copy is running, because the cutover would stop only this one.
+func (c *cutover) checkOneCopy() error {
+	seen, _, _ := c.g.Cluster.LatestOf(c.g.Path.ID())
+	if text := describe.TwoCopies(seen.GetMachine()); text != "" {
+		return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", describe.TwoCopiesAction(seen.GetMachine()))
+	}
+	return nil
 }
 
 // written returns the number of bytes that hosts have written to the group's volumes since it was opened.

@@ -42,6 +42,8 @@ type Groups interface {
 	// CachedStatus returns a recent status without a call, or nil.
 	CachedStatus() *rpc.StatusReply
 	Disks(ctx context.Context) ([]api.Disk, error)
+	// ChangeMachine changes the record of a group's machine, as cluster.Client.ChangeMachine does.
+	ChangeMachine(ctx context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error)
 }
 
 // Points finds and pins recovery points.
@@ -123,4 +125,8 @@ func (c clusterAdapter) RemovePin(ctx context.Context, id ident.UUID) error {
 
 func (c clusterAdapter) LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error) {
 	return pointdev.LostInVolumes(ctx, c.client.Calls, p)
+}
+
+func (c clusterAdapter) ChangeMachine(ctx context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error) {
+	return c.client.ChangeMachine(ctx, group, change)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -44,6 +45,9 @@ func (s *Service) beginFailover(ctx context.Context, p *plan, groups groupSet, i
 	case own && last.unfinished():
 		return nil, api.Advise(busy(last), "%s", api.Steps(api.Step("to follow it", "weir failover --plan "+shell.Word(p.name())), stopAdvice(last)))
 	case repeats:
+		if err := s.withdrawResults(ctx, last, groups, in.Force); err != nil {
+			return nil, err
+		}
 		if r = last; !r.reopen(p) {
 			return r, nil
 		}
@@ -54,13 +58,14 @@ func (s *Service) beginFailover(ctx context.Context, p *plan, groups groupSet, i
 				"to start them again, make sure that they are off, remove their libvirt domains, and add --force"))
 	}
 	r.Force, r.SkipCompare, r.Dir = in.Force, in.SkipCompare, cmp.Or(in.Dir, r.Dir)
-	if err := cmp.Or(r.skip(in.Skip), s.checkHypervisors(p)); err != nil {
+	if err := cmp.Or(r.skip(in.Skip, groups), s.checkHypervisors(p)); err != nil {
 		return nil, err
 	}
 	if r != last {
 		if err := s.choosePoints(ctx, p, r, groups, in.PlanPoints); err != nil {
 			return nil, api.Advise(err, "%s", strings.TrimSpace(api.Steps(api.ProblemOf(err).Action, "nothing was fenced; to fail over without that group, add --skip GROUP")))
 		}
+		s.resumeLostRun(p, r, groups)
 	}
 	if err := s.checkFailover(ctx, r, groups); err != nil {
 		return nil, err
@@ -103,6 +108,10 @@ func (s *Service) failoverRequest(ctx context.Context, r *runRecord, groups grou
 			continue
 		}
 		in.Groups = append(in.Groups, m.GroupID)
+		if other := groups.replacement(groups[m.GroupID]); other != nil && !r.Force {
+			return in, api.Advise(fmt.Errorf("%w: %s was replaced by the new group %s, so the plan has only its outdated data", api.ErrConflict, m.Group, describe.GroupName(other)),
+				"set the plan again with the new group; or, to start from the outdated data, add --force")
+		}
 		if r.At == "" {
 			continue
 		}
@@ -130,7 +139,10 @@ func (w *worker) fence(ctx context.Context) error {
 		return err
 	}
 	// After a restart the node does not know yet that the gateway is gone, but a failover that has begun must be finished.
-	r.Force = r.Force || slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return m.Phase == api.MachinePending && hasLeft(groups[m.GroupID]) })
+	r.Force = r.Force || slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool {
+		g := groups[m.GroupID]
+		return m.Phase == api.MachinePending && hasLeft(g) && cmp.Or(g.GetMachine().GetLive().GetNode(), w.node()) == w.node()
+	})
 	in, failure := w.failoverRequest(ctx, r, groups)
 	if failure == nil && len(in.Groups) > 0 {
 		_, failure = w.failovers.FailoverGroups(ctx, in, w.report)

@@ -49,6 +49,8 @@ type fakeSite struct {
 	space        reserve.Space
 	lost         api.VolumeRanges
 	hostProblems []string
+	off          []string // IDs of the groups whose domains are off
+	nodes        []*rpc.NodeStatus
 
 	mu   sync.Mutex
 	pins []*rpc.Pin
@@ -177,7 +179,7 @@ func (s *fakeSite) finish(result string) {
 	run.State, run.Result = api.RunCleaning, result
 	for i := range run.Machines {
 		if m := &run.Machines[i]; m.Result == "" {
-			m.Phase, m.Result, m.Domain = api.MachineDone, result, m.Group
+			m.Phase, m.Result, m.Domain, m.Started = api.MachineDone, result, m.Group, time.Now()
 		}
 	}
 	s.must(w.Save(s.t.Context(), run))
@@ -199,6 +201,9 @@ func (s *fakeSite) prepareErr() error {
 func (s *fakeSite) fence(g *rpc.GroupStatus, p *rpc.Point) {
 	nobody := chain.FailedOver(ident.GroupID{UUID: ident.UUID(g.Group)})
 	g.Gateway, g.Term = nobody[:], g.Term+1
+	if g.Machine != nil {
+		g.Machine.Live = &rpc.MachinePlace{Node: "p1", Term: g.Term}
+	}
 	s.failedOver = append(s.failedOver, api.Failover{ID: describe.UUID(g.Group), State: api.FailoverDone, Point: describe.RPCPoint(p)})
 }
 
@@ -223,7 +228,7 @@ func (s *fakeSite) ChangePlans(_ context.Context, changes []*rpc.DocumentChange)
 func (s *fakeSite) Up() error                                        { return s.down }
 func (s *fakeSite) Status(context.Context) (*rpc.StatusReply, error) { return s.CachedStatus(), nil }
 func (s *fakeSite) CachedStatus() *rpc.StatusReply {
-	return proto.CloneOf(&rpc.StatusReply{Groups: s.groups})
+	return proto.CloneOf(&rpc.StatusReply{Groups: s.groups, Nodes: s.nodes})
 }
 func (s *fakeSite) Disks(context.Context) ([]api.Disk, error) { return s.disks, nil }
 
@@ -313,4 +318,11 @@ func (s *fakeSite) Check(context.Context, api.RecoveryPlan, map[string]api.Machi
 
 func (s *fakeSite) LostRanges(context.Context, *rpc.PointInfo) (api.VolumeRanges, error) {
 	return s.lost, nil
+}
+
+func (s *fakeSite) NotRunning(context.Context, api.Run) []string { return s.off }
+
+func (s *fakeSite) ChangeMachine(_ context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error) {
+	m := s.groups[slices.IndexFunc(s.groups, func(g *rpc.GroupStatus) bool { return bytes.Equal(g.Group, group.UUID[:]) })].Machine
+	return m, change(m)
 }

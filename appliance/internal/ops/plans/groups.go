@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -21,13 +22,17 @@ type groupSet map[string]*rpc.GroupStatus
 
 func (s *Service) groups(ctx context.Context) (groupSet, error) {
 	st, err := s.cluster.Status(ctx)
+	return groupsOf(st), err
+}
+
+func groupsOf(st *rpc.StatusReply) groupSet {
 	set := groupSet{}
 	for _, g := range st.GetGroups() {
 		if g = describe.AtReadablePoint(g); len(g.GetVolumes()) > 0 {
 			set[describe.UUID(g.GetGroup())] = g
 		}
 	}
-	return set, err
+	return set
 }
 
 // hasLeft reports whether a group was cut over or failed over, and no gateway has taken it since.
@@ -45,6 +50,28 @@ func (set groupSet) byName() map[string]string {
 			ids[name] = id
 		}
 	}
+	return ids
+}
+
+// aliases is like byName, and adds the names that stay valid when a machine changes its gateway: its own name, the name of its group at
+// home, and the names in earlier, which maps them to IDs.
+func (set groupSet) aliases(earlier map[string]string) map[string]string {
+	ids := map[string]string{}
+	for id, g := range set {
+		if m := g.GetMachine(); m != nil {
+			for _, name := range []string{m.GetName(), m.GetHome().GetGateway() + "/" + g.GetName()} {
+				if other := set[ids[name]]; other == nil || describe.Supersedes(g, other) {
+					ids[name] = id
+				}
+			}
+		}
+	}
+	for name, id := range earlier {
+		if ids[name] == "" && set[id] != nil {
+			ids[name] = id
+		}
+	}
+	maps.Copy(ids, set.byName())
 	return ids
 }
 

@@ -149,5 +149,5 @@ func (s *Service) startMove(ctx context.Context, p *plan, r *runRecord, groups g
 	}
 	r.recordTerms(groups)
 	p.start(r)
-	return r.skip(skip)
+	return r.skip(skip, groups)
 }

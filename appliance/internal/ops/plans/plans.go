@@ -57,7 +57,7 @@ func (s *Service) Plans(ctx context.Context) (list api.PlanList, _ error) {
 		return list, err
 	}
 	for _, p := range all {
-		list.Items = append(list.Items, p.status(groups, s.proc.Clock.Now()))
+		list.Items = append(list.Items, s.status(p, groups))
 	}
 	list.Unplanned = groups.unplanned(all, "")
 	return list, nil
@@ -69,7 +69,7 @@ func (s *Service) Plan(ctx context.Context, name string) (api.PlanStatus, error)
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
-	return p.status(groups, s.proc.Clock.Now()), nil
+	return s.status(p, groups), nil
 }
 
 // Summaries describes the plans from this node's own copy, without asking the cluster. Call it only after the start.
@@ -78,14 +78,24 @@ func (s *Service) Summaries() (out []api.PlanSummary) {
 		return nil
 	}
 	all, _ := s.store.cached() // every other call reports a record that cannot be decoded
+	groups := groupsOf(s.cluster.CachedStatus())
 	for _, p := range all {
-		out = append(out, p.summary(s.proc.Clock.Now()))
+		out = append(out, s.summary(p, groups))
 	}
 	return out
 }
 
-func (p *plan) status(groups groupSet, now time.Time) api.PlanStatus {
-	out := api.PlanStatus{PlanSummary: p.summary(now), Plan: p.Plan, Source: p.Source, Changed: p.Changed, Loss: api.Loss{Known: true}}
+// summary adds the problems of the moment to the stored state of a plan.
+func (s *Service) summary(p *plan, groups groupSet) api.PlanSummary {
+	now := s.proc.Clock.Now()
+	out := p.summary(now)
+	out.Readiness.Problems = slices.Concat(out.Readiness.Problems, p.currentProblems(s.cluster.CachedStatus(), groups, now))
+	return out
+}
+
+func (s *Service) status(p *plan, groups groupSet) api.PlanStatus {
+	now := s.proc.Clock.Now()
+	out := api.PlanStatus{PlanSummary: s.summary(p, groups), Plan: p.Plan, Source: p.Source, Changed: p.Changed, Loss: api.Loss{Known: true}}
 	for _, id := range p.GroupIDs {
 		var loss api.Loss
 		if g := groups[id]; g != nil {
@@ -206,14 +216,14 @@ func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
-	s.proc.Event("info", "plan.set", fmt.Sprintf("recovery plan %s is set, and is %s", name, p.Readiness.Text()))
-	return p.status(groups, now), nil
+	s.proc.Event("info", "plan.set", fmt.Sprintf("recovery plan %s is set, and is %s", name, s.summary(p, groups).Readiness.Text()))
+	return s.status(p, groups), nil
 }
 
 // parse reads a plan file for this node.
 func (s *Service) parse(name, source string, all []*plan, groups groupSet) (planRecord, error) {
-	ids, planned := groups.byName(), planOfGroups(all)
-	site := recoveryplan.Site{Groups: slices.Sorted(maps.Keys(ids)), Planned: map[string]string{},
+	ids, planned := groups.aliases(cmp.Or(named(all, name), &plan{}).GroupIDs), planOfGroups(all)
+	site := recoveryplan.Site{Groups: slices.Sorted(maps.Keys(ids)), IDs: ids, Planned: map[string]string{},
 		Hypervisors: slices.Sorted(maps.Keys(s.proc.Config.Hypervisors)), Hooks: slices.Sorted(maps.Keys(s.proc.Config.CheckHooks))}
 	for group, id := range ids {
 		site.Planned[group] = planned[id]

@@ -47,22 +47,27 @@ func (s *Service) CheckPlan(ctx context.Context, name string) (api.PlanStatus, e
 			return nil
 		})
 	}
-	out := p.status(groups, s.proc.Clock.Now())
-	out.Readiness = found
-	return out, err
+	checked := *p
+	checked.Readiness = found
+	return s.status(&checked, groups), err
 }
 
 // maintain checks the readiness of this node's plans and removes what no run needs any more, until ctx ends.
 func (s *Service) maintain(ctx context.Context) {
 	var tidied time.Time
+	wasAway := map[string]int{} // by plan, as of its last check
 	for backoff.Sleep(ctx, maintainPoll) == nil {
 		all, _ := s.store.cached()
+		groups := groupsOf(s.cluster.CachedStatus())
 		for _, p := range all {
-			every := checkEvery
-			if !p.Readiness.Ready() {
-				every = recheckEvery
-			} else if s.anyHasLeft(p) {
+			if r := p.lastRecovery(); r != nil && r.Node == s.node() {
+				s.recordDomains(ctx, r, groups)
+			}
+			every, away := checkEvery, p.countAway(groups)
+			if away != wasAway[p.name()] {
 				every = 0
+			} else if !p.Readiness.Ready() {
+				every = recheckEvery
 			}
 			// A drill's machines use the memory that the check would look for.
 			drilling := p.newest(func(r *runRecord) bool { return r.Kind == api.RunDrill && r.unfinished() }) != nil
@@ -71,7 +76,9 @@ func (s *Service) maintain(ctx context.Context) {
 			}
 			if _, err := s.CheckPlan(ctx, p.name()); err != nil && ctx.Err() == nil {
 				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "error", err)
+				continue
 			}
+			wasAway[p.name()] = away
 		}
 		if time.Since(tidied) > checkEvery && s.cluster.LocalPlans().Version() > 0 {
 			tidied = time.Now()
@@ -80,11 +87,14 @@ func (s *Service) maintain(ctx context.Context) {
 	}
 }
 
-// anyHasLeft reports whether the cached status shows a group of p as cut over or failed over.
-func (s *Service) anyHasLeft(p *plan) bool {
-	st := s.cluster.CachedStatus()
-	ids := slices.Collect(maps.Values(p.GroupIDs))
-	return slices.ContainsFunc(st.GetGroups(), func(g *rpc.GroupStatus) bool { return hasLeft(g) && slices.Contains(ids, describe.UUID(g.GetGroup())) })
+// countAway returns the number of the plan's machines that have left their home.
+func (p *plan) countAway(groups groupSet) (n int) {
+	for _, id := range p.GroupIDs {
+		if isAway(groups[id], p.Node) {
+			n++
+		}
+	}
+	return n
 }
 
 // checkReadiness finds what would make a run of p fail at this node. An error means that the cluster could not be asked.
@@ -109,8 +119,8 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		case g == nil:
 			f.problem("The cluster no longer has the group that was called %s. Remove it from the plan, or set the plan again.", m.Group)
 			continue
-		case hasLeft(g):
-			f.problem("%s has been cut over or failed over, and no gateway protects its machine.", m.Group)
+		case isAway(g, s.node()):
+			f.problem("%s", awayProblem(p.Plan.Name, m.Group, g))
 			continue
 		case errs[i] != nil:
 			f.problem("The definition of %s cannot be read: %v.", m.Group, errs[i])
@@ -125,7 +135,9 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	if len(f.Problems) == 0 {
 		s.tryFailovers(limited, &f, p, groups)
 	}
-	hosts := s.hypervisors.Check(limited, p.Plan, definitions)
+	toStart := p.Plan // the domain of a machine that has left is not an obstacle, but the machine itself
+	toStart.Machines = slices.DeleteFunc(slices.Clone(toStart.Machines), func(m api.PlanMachine) bool { return isAway(groups[p.GroupIDs[m.Group]], s.node()) })
+	hosts := s.hypervisors.Check(limited, toStart, definitions)
 	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
 }
 

@@ -49,6 +49,7 @@ type runRecord struct {
 	Force       bool              `json:"force,omitempty"`
 	SkipCompare bool              `json:"skip_compare,omitempty"`
 	Dir         string            `json:"dir,omitempty"`
+	Restarted   []string          `json:"restarted,omitempty"` // IDs of the groups whose machines had run before, and keep their definitions
 }
 
 func (r *runRecord) unfinished() bool { return r.State != api.RunDone }

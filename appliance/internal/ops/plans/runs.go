@@ -70,11 +70,12 @@ func pointsText(in api.PlanPoints) string {
 }
 
 // skip leaves out the machines of the named groups, unless they have succeeded.
-func (r *runRecord) skip(groups []string) error {
-	for _, name := range groups {
-		i := slices.IndexFunc(r.Machines, func(m api.RunMachine) bool { return m.Group == name })
+func (r *runRecord) skip(names []string, groups groupSet) error {
+	ids := groups.aliases(nil)
+	for _, name := range names {
+		i := slices.IndexFunc(r.Machines, func(m api.RunMachine) bool { return m.Group == name || m.GroupID == ids[name] })
 		if i < 0 {
-			return api.Advise(fmt.Errorf("%w: group %q in plan %s", api.ErrNotFound, name, r.Plan), "give it as GATEWAY/GROUP, as the plan does")
+			return api.Advise(fmt.Errorf("%w: group %q in plan %s", api.ErrNotFound, name, r.Plan), "give the machine's name, or the group as the plan names it")
 		}
 		if m := &r.Machines[i]; !succeeded(m.Result) {
 			m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultSkipped, "It was left out with --skip."
@@ -115,7 +116,7 @@ func (r *runRecord) current(groups groupSet) bool {
 		return false
 	}
 	for id, term := range r.Terms {
-		if g := groups[id]; g != nil && g.GetTerm() == term {
+		if g := groups[id]; g != nil && leftAt(g) == term {
 			return true
 		}
 	}
@@ -126,8 +127,8 @@ func (r *runRecord) current(groups groupSet) bool {
 func (r *runRecord) recordTerms(groups groupSet) {
 	r.Terms = map[string]uint64{}
 	for _, m := range r.Machines {
-		if g := groups[m.GroupID]; hasLeft(g) {
-			r.Terms[m.GroupID] = g.GetTerm()
+		if g := groups[m.GroupID]; isAway(g, r.Node) {
+			r.Terms[m.GroupID] = leftAt(g)
 		}
 	}
 }

@@ -30,9 +30,10 @@ type Machines interface {
 	At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 }
 
-// hypervisorChecker is the part of planrun.Engine that a readiness check uses.
+// hypervisorChecker is the part of planrun.Engine that only looks at the hypervisors.
 type hypervisorChecker interface {
 	Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness
+	NotRunning(ctx context.Context, run api.Run) (groupIDs []string)
 }
 
 // Service implements admin.Plans, admin.Runs and raftstore.PlanMover. It is safe for concurrent use.
@@ -45,6 +46,9 @@ type Service struct {
 	store       store
 	hypervisors hypervisorChecker
 	space       func(path string) reserve.Space
+
+	// Busy returns why the machine of a group must not be restarted without force. It is set before Start, and may be nil.
+	Busy func(groupID string) error
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
 	workers workerSet

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -30,6 +31,10 @@ func (w *worker) Prepare(ctx context.Context, run api.Run, m api.RunMachine) (pl
 
 func (w *worker) prepare(ctx context.Context, run api.Run, m api.RunMachine) (p planrun.Prepared, _ error) {
 	info, selector, err := w.findPoint(ctx, m)
+	p.Restart = slices.Contains(w.restarted, m.GroupID)
+	if g := cluster.GroupByID(w.cluster.CachedStatus(), m.GroupID); errors.Is(err, api.ErrNotFound) && describe.Adopted(g) { // its point has expired since
+		info, selector, err = w.findPoint(ctx, api.RunMachine{GroupID: m.GroupID, Point: describe.RPCPoint(g.GetHead())})
+	}
 	if err != nil {
 		return p, err
 	}
@@ -116,10 +121,18 @@ func (w *worker) failoverDisks(ctx context.Context, m api.RunMachine, p *planrun
 	if i >= 0 && list[i].Error != "" {
 		return errors.New(list[i].Error)
 	}
+	if i >= 0 && list[i].Live != nil && list[i].Live.Node != w.node() {
+		return fmt.Errorf("it has since been failed over to %s", list[i].Live.Text())
+	}
 	if i < 0 || list[i].State != api.FailoverDone {
 		return fmt.Errorf("group %s is no longer failed over; a gateway may have taken it", m.Group)
 	}
 	f := list[i]
+	p.InUse = f.Live != nil && f.Live.Power != ""
+	p.Restart = p.Restart && f.Point.Digest == m.Point.Digest
+	if f.Clone != nil && f.Destination().Clone.Filled {
+		p.DeletedClone = f.Clone.Name
+	}
 	for _, d := range f.Disks {
 		if !reachable(d.Kind, d.Node, w.node()) {
 			return fmt.Errorf("its disk %s is on node %s; start it there with: %s", d.Place, d.Node, f.StartCommand())

@@ -12,7 +12,8 @@ import (
 // worker is one attempt to execute a run. It is the engine's planrun.Store and planrun.Site.
 type worker struct {
 	*Service
-	record *runRecord // as last saved; only the engine's calls of Save use it while the engine runs
+	record    *runRecord // as last saved; only the engine's calls of Save use it while the engine runs
+	restarted []string   // as in the record
 }
 
 // execute continues a run from its current record.
@@ -27,7 +28,7 @@ func (s *Service) execute(ctx context.Context, name, id string) error {
 	if r == nil || isDone(r) || r.State == api.RunWaiting { // this node's copy of Raft's state was outdated
 		return nil
 	}
-	w := &worker{Service: s, record: r}
+	w := &worker{Service: s, record: r, restarted: r.Restarted}
 	switch {
 	case p.stopping(r) && r.State != api.RunCleaning:
 		run := *r
@@ -72,6 +73,10 @@ func (w *worker) Save(ctx context.Context, run api.Run) error {
 	next.Run = run
 	if isDone(&next) {
 		w.tidyAfter(ctx, &next) // first, so that whoever sees the finished run finds nothing left over
+		if run.Kind != api.RunDrill {
+			groups, _ := w.groups(ctx) // Service.maintain makes up for a failure
+			w.recordDomains(ctx, &next, groups)
+		}
 	}
 	if err := w.store.saveRun(ctx, &next); err != nil {
 		return err

@@ -63,6 +63,7 @@ func groupAct(r *cli.Remote, act, short string) *cobra.Command {
 // decisionCommand returns a command that sends a decision and waits for the gateway to complete it.
 func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct, error)) *cobra.Command {
 	var limit time.Duration
+	var force bool
 	c := &cobra.Command{Use: use, Short: short, Args: cobra.MaximumNArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Group, error) {
 			ctx := c.Context()
@@ -75,6 +76,7 @@ func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct,
 			if err != nil {
 				return api.Group{}, err
 			}
+			in.Force = force
 			decision, err := sendDecision(ctx, c, d, args, in)
 			if err != nil {
 				return api.Group{}, err
@@ -92,6 +94,7 @@ func decisionCommand(r *cli.Remote, use, short string, act func() (api.GroupAct,
 				}
 			})
 		}, render.GroupDetails)}
+	c.Flags().BoolVar(&force, "force", false, "continue although the group's machine is running at the standby site")
 	c.Flags().DurationVar(&limit, "timeout", 0, "stop waiting after this time; the gateway continues (default: never)")
 	return c
 }

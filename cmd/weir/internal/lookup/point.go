@@ -21,8 +21,8 @@ import (
 )
 
 // PointHelp explains the POINT in VOLUME@POINT.
-const PointHelp = "POINT is a snapshot's name, a point's END, or a time in this machine's zone, which selects the newest point that is not after it:\n" +
-	pointtime.Forms + "."
+const PointHelp = "POINT is a snapshot's name, a point's END, latest, or a time in this machine's zone, which selects the newest point that is not after it:\n" +
+	pointtime.Forms + ".\nThe name of a protected machine stands for its boot disk."
 
 // Found is the recovery point that VOLUME@POINT stands for. Its Point is never a time.
 type Found struct {
@@ -40,9 +40,13 @@ func (f Found) Label() string {
 // Read resolves VOLUME@POINT for a command that only reads the point. It also searches the groups that the volume has left. It says
 // on the standard error which point a time has selected, and warns if the point contains an earlier volume with the name.
 func Read(c *cobra.Command, d *client.Client, s string) (Found, error) {
+	s, others := BootDisk(c.Context(), d, s)
 	f, err := resolve(c.Context(), d, s, true)
 	if err != nil {
 		return f, err
+	}
+	if len(others) > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "using the boot disk %s; the machine also has %s\n", output.Escape(f.Volume, ""), output.Escape(api.ShortList(others, 8), ""))
 	}
 	f.ReportChoice(c)
 	if f.Earlier {
@@ -54,6 +58,7 @@ func Read(c *cobra.Command, d *client.Client, s string) (Found, error) {
 // Change resolves VOLUME@POINT for a command that changes or deletes the point. The point must be in the volume's present group, and
 // must contain the volume. The caller must deal with Earlier.
 func Change(ctx context.Context, d *client.Client, s string) (Found, error) {
+	s, _ = BootDisk(ctx, d, s)
 	f, err := resolve(ctx, d, s, false)
 	if err == nil && VolumeIn(f.Snapshot, f.Volume) == nil {
 		err = api.Advise(fmt.Errorf("%w: point %s of group %s does not contain volume %s, and was not changed", api.ErrNotFound, f.Label(), f.Snapshot.Group, f.Volume),
@@ -82,6 +87,9 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 	}
 	if f.VolumePoint, err = byLabel(ctx, d, s); err == nil {
 		f.Snapshot, err = d.Snapshot(ctx, f.Group, f.Point)
+	}
+	if err == nil && f.Point == api.LatestPoint && f.Snapshot.Name != f.Point { // later requests must not see a newer point
+		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)
 	}
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return f, err

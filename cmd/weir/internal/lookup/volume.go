@@ -32,6 +32,9 @@ type VolumePoint struct{ Group, Volume, Point string }
 
 // Point resolves VOLUME@POINT to a recovery point of the volume's group.
 func Point(ctx context.Context, d *client.Client, s string) (at VolumePoint, err error) {
+	if strings.Contains(s, "@") {
+		s, _ = BootDisk(ctx, d, s)
+	}
 	volume, point, _ := strings.Cut(s, "@")
 	if _, at.Volume = SplitVolume(volume); at.Volume == "" || point == "" {
 		return at, fmt.Errorf("%w: %q is not VOLUME@POINT, such as %s@before-upgrade", exit.ErrUsage, s, cmp.Or(at.Volume, "web"))
@@ -82,6 +85,9 @@ func GroupOfVolume(ctx context.Context, d *client.Client, volume, point string) 
 	st, err := d.Status(ctx)
 	if err != nil {
 		return "", err
+	}
+	if g, ok := machineGroup(st, volume); ok {
+		return g.ID, nil
 	}
 	var found []api.Group
 	for _, g := range st.Groups {

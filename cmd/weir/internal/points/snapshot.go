@@ -126,7 +126,8 @@ func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all 
 		return nil, err
 	}
 	if len(args) == 1 {
-		_, l.volume = lookup.SplitVolume(args[0])
+		volume, _ := lookup.BootDisk(c.Context(), d, args[0])
+		_, l.volume = lookup.SplitVolume(volume)
 	}
 	return l.ofGroups(c, d, groups)
 }

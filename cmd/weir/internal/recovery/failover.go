@@ -57,7 +57,7 @@ func FailoverCommand() *cobra.Command {
 	})
 	c := &cobra.Command{
 		Use: "failover [GATEWAY/GROUP...]", Short: "Fail over after the source site is lost: fence its groups, and prepare their standby disks", Args: cobra.ArbitraryArgs,
-		Long: "Run this on a provider node. Name one or more groups, or a gateway for all of its groups. All are checked first; if one is\n" +
+		Long: "Run this on a provider node. Name machines or groups, or a gateway for all of its groups. All are checked first; if one is\n" +
 			"refused, nothing changes. Then each group is fenced, and one standby disk of each volume is brought to the newest recovery\n" +
 			"point and detached. Writes that the gateway had not sent are lost. Groups that you do not name are not affected.\n\n" +
 			"With --at, the machine starts from an earlier point instead. It runs on a clone at once, and the clone fills new disks\n" +
@@ -67,6 +67,11 @@ func FailoverCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if in.Disks, err = cli.ParsePlaces(disks); err != nil {
 				return err
+			}
+			if len(args) == 1 && strings.Contains(args[0], "@") {
+				if args[0], in.At, _ = strings.Cut(args[0], "@"); in.At == "" || c.Flags().Changed("at") {
+					return fmt.Errorf("%w: give one point, either as MACHINE@POINT or with --at", exit.ErrUsage)
+				}
 			}
 			switch in.Groups = args; {
 			case c.Flags().Changed("at") && in.At == "": // probably an unset variable in a script
@@ -88,7 +93,7 @@ func FailoverCommand() *cobra.Command {
 	f.StringVar(&in.At, "at", "", "start from the recovery point with this name or number, or from the newest one up to this time (`TIME|POINT`)")
 	f.BoolVar(&in.Instant, "instant", false, "start volumes that have no usable standby disk on a clone, without waiting for a new disk")
 	f.StringVar(&in.Dir, "dir", "", "`DIR` on this node for the new disks of --at and --instant (default: beside the standby disks)")
-	f.BoolVar(&in.Force, "force", false, "fail over although the gateway is not known to be gone")
+	f.BoolVar(&in.Force, "force", false, "fail over although the gateway is not known to be gone, or the machine already has disks at another node")
 	f.BoolVar(&in.SkipCompare, "skip-compare", false, "do not read block devices and NBD exports in full first")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only check the disks, and show what would be fenced and lost")
 	return withPlanFailover(r, c, &in)
@@ -128,6 +133,9 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 	}
 	for _, f := range list {
 		showUnreadable(p, f)
+		if f.State == api.FailoverFenced && f.Live != nil && len(f.Live.Disks) > 0 {
+			p.Line("  %s: failed over to %s", f.Name, f.Live.Text())
+		}
 		if f.Clone != nil {
 			p.Line("  %s: the machine starts from %s; %s", f.Name, pointText(f.Point), cloneText(f.Clone))
 		}
@@ -218,7 +226,7 @@ func showCloneDisks(p *output.Printer, c *api.MigrationClone) {
 }
 
 func showFailedOver(p *output.Printer, list []api.Failover) {
-	var start, release, protect, revoke []string
+	var start, release, protect, home, revoke []string
 	for _, f := range list {
 		p.Line("group %s is failed over to %s", f.Name, pointText(f.Point))
 		if f.Newest.Digest != "" {
@@ -245,7 +253,15 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 		if f.Clone != nil && f.Clone.Total > 0 { // the clone exists
 			release = append(release, "weir clone delete "+shell.Word(f.Clone.Name))
 		}
-		start, protect = append(start, f.StartCommand()), append(protect, api.ProtectCommand(f.Name, f.Destination()))
+		start = append(start, f.StartCommand())
+		switch f.Kind {
+		case "":
+			protect = append(protect, api.ProtectCommand(f.Name, f.Destination()))
+		case api.SourceVM:
+			home = append(home, api.Elsewhere{Machine: f.Machine, VM: true}.Command())
+		default:
+			protect = append(protect, api.Elsewhere{Machine: f.Machine}.Command())
+		}
 	}
 	for _, gateway := range gatewaysOf(list) {
 		revoke = append(revoke, "weir cluster revoke "+shell.Word(gateway))
@@ -255,8 +271,13 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 	if len(release) > 0 {
 		steps = append(steps, api.Step("when weir failover shows that the new disks are complete, shut the machine down and delete its clone; the disks stay", release...))
 	}
+	if len(home) > 0 {
+		steps = append(steps, api.Step("once a VM runs, protect it again and prepare its return", home...))
+	}
+	if len(protect) > 0 {
+		steps = append(steps, api.Step("nothing protects the machines now; to protect them again, run this on a gateway that can reach the disks", protect...))
+	}
 	render.Advice(p, "", api.Steps(append(steps,
-		api.Step("nothing protects the machines now; to protect them again, run this on a gateway that can reach the disks", protect...),
 		api.Step("after a break-in, revoke the old gateway, or it can take its groups back", revoke...))...))
 }
 

@@ -1,0 +1,150 @@
+package plans
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// replacement returns the group to which the machine of g is copied now, or nil if that is still g or there is none.
+func (set groupSet) replacement(g *rpc.GroupStatus) *rpc.GroupStatus {
+	m := g.GetMachine()
+	if g == nil || hasLeft(g) || inUse(g) && (m.GetKind() == "" || describe.HasProtector(g)) {
+		return nil
+	}
+	for _, other := range set {
+		sameMachine := m.GetIdentity() != "" && m.GetIdentity() == other.GetMachine().GetIdentity() && describe.HasProtector(other)
+		if other != g && inUse(other) && (sameMachine || describe.GroupName(other) == describe.GroupName(g)) {
+			return other
+		}
+	}
+	return nil
+}
+
+// currentProblems returns what the cluster's status says against a failover of p now. Unlike the findings of a readiness check, these
+// are never stored, so they begin and end with their causes.
+func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now time.Time) []string {
+	var f findings
+	var gateways []string
+	for _, m := range p.Plan.Machines {
+		g := groups[p.GroupIDs[m.Group]]
+		if g == nil || isAway(g, p.Node) {
+			continue
+		}
+		record, age := g.GetMachine(), describe.Group(g, now).LagSeconds
+		limit := cmp.Or(time.Duration(g.GetContact().GetPolicy().GetLagLimitMs())*time.Millisecond, api.DefaultLagLimit).Seconds()
+		details := "For details, run: weir machine show " + shell.Word(record.GetName())
+		switch other := groups.replacement(g); {
+		case other != nil:
+			f.problem("%s was replaced by the new group %s, so a failover would start from outdated data. Set the plan again with that group.", m.Group, describe.GroupName(other))
+		case !inUse(g):
+			f.problem("Gateway %s no longer replicates %s. Restore the group, or remove it from the plan.", g.GetGatewayName(), m.Group)
+		case len(describe.OtherCopies(record)) > 0:
+			f.problem("%s has a second copy that is not shut down. %s", m.Group, details)
+		case record.GetKind() != "" && !describe.HasProtector(g):
+			f.problem("Nothing copies the machine of %s. %s", m.Group, details)
+		case record.GetKind() != "" && age > limit:
+			f.problem("The last round of %s is older than its limit of %s. %s", m.Group, api.Age(limit), details)
+		}
+		if record.GetLive() == nil {
+			gateways = append(gateways, g.GetGatewayName())
+		}
+	}
+	if risk := describe.SiteRisk(st, gateways); risk != nil {
+		f.problem("The plan depends on the source site: %s. See the runbook of the alert %s.", risk.Reason, risk.Rule)
+	}
+	return bounded(f.Problems)
+}
+
+// isAway reports whether a plan at the node has nothing to fail over for the group, because its machine has already left.
+func isAway(g *rpc.GroupStatus, node string) bool {
+	return hasLeft(g) || describe.Adopted(g) && g.GetMachine().GetLive().GetNode() == node
+}
+
+// awayProblem explains why a plan is not ready while isAway is true for one of its groups.
+func awayProblem(plan, name string, g *rpc.GroupStatus) string {
+	if m := g.GetMachine(); m.GetKind() == api.SourceVM && describe.FailoverTerm(g) != 0 {
+		return fmt.Sprintf("%s has been failed over to %s. To bring it home, run: weir failback --plan %s", name, describe.Place(m.GetLive()).Where(), shell.Word(plan))
+	}
+	return name + " has been cut over or failed over, and no gateway protects its machine."
+}
+
+// leftAt returns the term that identifies the failover or cutover of a group, if it has left its gateway.
+func leftAt(g *rpc.GroupStatus) uint64 { return cmp.Or(describe.FailoverTerm(g), g.GetTerm()) }
+
+// recordDomains adds the domains that a failover or a move has started to the records of their machines.
+func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupSet) {
+	for _, m := range r.Machines {
+		g := groups[m.GroupID]
+		seen := g.GetMachine().GetLive()
+		id, err := rpc.ToGroup(g.GetGroup())
+		if err != nil || m.Started.IsZero() || r.Terms[m.GroupID] != leftAt(g) || seen.GetNode() != s.node() || seen.GetRun() == r.ID || !startedFrom(g, m) {
+			continue
+		}
+		_, err = s.cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
+			if live := record.GetLive(); live != nil && live.GetSince() == seen.GetSince() {
+				live.Hypervisor, live.Libvirt, live.Domain, live.Run = m.Hypervisor, s.proc.Config.Hypervisors[m.Hypervisor].Libvirt, m.Domain, r.ID
+				live.Running = live.Running || succeeded(m.Result)
+			}
+			return nil
+		})
+		if err != nil {
+			s.proc.Log.Warn("cannot record the domain of a machine yet", "group", m.Group, "error", err)
+			return
+		}
+	}
+}
+
+// startedFrom reports whether the live place of a group has the point of m, as far as the cluster knows.
+func startedFrom(g *rpc.GroupStatus, m api.RunMachine) bool {
+	point := g.GetMachine().GetLive().GetPoint()
+	return point == nil || point.GetDigest() == m.Point.Digest
+}
+
+// resumeLostRun makes the new run r continue the failover that has started its machines at this node, if the record of that run was
+// lost with Raft's state or with the plan. The domains have the ID of that run as their mark.
+func (s *Service) resumeLostRun(p *plan, r *runRecord, groups groupSet) {
+	for i := range r.Machines {
+		m := &r.Machines[i]
+		g := groups[m.GroupID]
+		live := g.GetMachine().GetLive()
+		lost := describe.FailoverTerm(g) != 0 && live.GetNode() == s.node() && live.GetRun() != "" && p.run(live.GetRun()) == nil
+		if lost && (r.At == "" || startedFrom(g, *m)) && (len(r.Restarted) == 0 || r.ID == live.GetRun()) {
+			m.Domain, m.Hypervisor, m.Point = live.GetDomain(), live.GetHypervisor(), describe.Place(live).Point
+			r.ID, r.Restarted = live.GetRun(), append(r.Restarted, m.GroupID)
+			r.recordTerms(groups)
+		}
+	}
+}
+
+// withdrawResults takes the success from the machines of a finished failover that have to be started again: those that are off, and
+// those that have returned to a site that is lost once more.
+func (s *Service) withdrawResults(ctx context.Context, r *runRecord, groups groupSet, force bool) error {
+	off := s.hypervisors.NotRunning(ctx, r.Run)
+	for i := range r.Machines {
+		m := &r.Machines[i]
+		switch g := groups[m.GroupID]; {
+		case !succeeded(m.Result):
+		case r.Terms[m.GroupID] == leftAt(g) && slices.Contains(off, m.GroupID):
+			if s.Busy != nil && !force {
+				if err := s.Busy(m.GroupID); err != nil {
+					return err
+				}
+			}
+			if m.Result = api.ResultFailed; !slices.Contains(r.Restarted, m.GroupID) {
+				r.Restarted = append(r.Restarted, m.GroupID)
+			}
+		case describe.HasProtector(g) && g.GetMachine().GetLive() == nil && (force || g.GetContact().GetState() != api.GatewayHeard):
+			*m = api.RunMachine{PlanMachine: m.PlanMachine, GroupID: m.GroupID, Phase: api.MachineDone}
+			r.Restarted = slices.DeleteFunc(r.Restarted, func(id string) bool { return id == m.GroupID })
+		}
+	}
+	return nil
+}
