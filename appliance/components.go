@@ -111,6 +111,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.overview.UnprotectedVMs = s.vms.Unprotected
 	s.machines.Status, s.machines.Protections, s.machines.Unprotected = s.overview.Status, s.protections, s.vms.Unprotected
+	s.machines.Home = s.vms.Home
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)
 	return s

@@ -22,7 +22,7 @@ func FinishedFailover(ctx context.Context, d FailoverLister, name string) (api.F
 	}
 	for _, f := range list {
 		switch {
-		case f.Name != name && f.ID != name:
+		case f.Name != name && f.ID != name && f.Machine != name:
 		case f.Error != "":
 			return api.Failover{}, errors.New(f.Error)
 		case f.State == api.FailoverDone:

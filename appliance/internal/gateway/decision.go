@@ -83,6 +83,9 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 			}
 		}
 		if d.Group == was.ID.String() { // if another group is restored, this group's clone may keep running
+			if err := g.ConfirmReturn(ctx, a); err != nil {
+				return d, err
+			}
 			if err := migration.Of(g).WithdrawClone(ctx); err != nil {
 				return d, err
 			}

@@ -147,9 +147,6 @@ func (g *Home) FindRestoreSource(ctx context.Context, from string, present ident
 	if err != nil {
 		return ident.GroupID{}, apierr.FromCluster(err)
 	}
-	if c := describe.FindMachine(st.GetGroups(), from); c != nil {
-		from = describe.UUID(c.GetGroup())
-	}
 	own, named := present.String(), g.Proc.CertName+"/"+g.Name
 	// Among groups with the same name, prefer the current one: deleted groups have no volumes, and replaced groups have older points.
 	slices.SortStableFunc(st.Groups, func(a, b *rpc.GroupStatus) int {

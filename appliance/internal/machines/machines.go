@@ -31,7 +31,7 @@ type Service struct {
 	cluster *cluster.Client
 	groups  Groups
 
-	// These are set before Start. Home and Failback may be nil.
+	// These are set before Start. Failback may be nil.
 	Status      func() api.Status
 	Protections Protections
 	Unprotected func() []api.UnprotectedVM

@@ -138,9 +138,7 @@ func (p *publisher) observe(g *group.Group, seen *rpc.GroupStatus) observation {
 	if o.protection = &protection; protection.Last != nil {
 		o.identity = p.identities[g.Name]
 	}
-	if p.Home != nil {
-		proto.Merge(o.place, p.Home(g.Name))
-	}
+	proto.Merge(o.place, p.Home(g.Name))
 	if o.place.Gateway, o.place.Host = p.proc.CertName, hostname(); protection.Kind != api.SourceVM {
 		o.place.Host = clip(protection.Source)
 	}
