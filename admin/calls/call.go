@@ -92,7 +92,8 @@ func (s *Spec) check() error {
 	hasNext := false
 	if s.Out != nil {
 		next, ok := s.Out.FieldByName("Next")
-		hasNext = ok && next.Type.Kind() == reflect.String
+		_, isList := s.Out.FieldByName("Items")
+		hasNext = ok && next.Type.Kind() == reflect.String && (paged || isList)
 	}
 	switch {
 	case slices.ContainsFunc(declared, func(o *Spec) bool { return o.ID == s.ID || o.Method == s.Method && o.Path == s.Path }):
