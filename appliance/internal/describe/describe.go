@@ -142,7 +142,7 @@ func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 
 // Relocation is like DescribeRelocation for a group that is known to have left its home.
 func Relocation(g *rpc.GroupStatus) *api.Elsewhere {
-	e := &api.Elsewhere{From: GroupName(g), FailedOver: FailoverTerm(g) != 0}
+	e := &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g) || Adopted(g)}
 	if m := g.GetMachine(); m.GetKind() != "" {
 		e.Machine, e.VM = m.GetName(), m.GetKind() == api.SourceVM && e.FailedOver
 	}

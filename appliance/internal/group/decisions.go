@@ -47,7 +47,7 @@ func (g *Group) act(f Record) replicate.Act {
 		return replicate.Takeover
 	}
 	// A setting applies to every group at every start, so it must not undo a cutover or a failover.
-	if left := f.ReadOnly != nil && (f.ReadOnly.FailedOver || errors.Is(f.ReadOnly.err(), ErrMoved)); g.Proc.Config.Takeover && !left {
+	if left := f.ReadOnly != nil && (errors.Is(f.ReadOnly.err(), errFailedOver) || errors.Is(f.ReadOnly.err(), ErrMoved)); g.Proc.Config.Takeover && !left {
 		return replicate.Takeover
 	}
 	return replicate.None

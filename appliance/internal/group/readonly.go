@@ -34,8 +34,6 @@ func (p *divergence) Get() error {
 type readOnly struct {
 	Kind   string `json:"kind"` // a name from divergenceKinds
 	Reason string `json:"reason"`
-
-	FailedOver bool `json:"failed_over,omitempty"`
 }
 
 // ErrMoved means that a group is read-only because it was cut over as planned.
@@ -47,7 +45,8 @@ var divergenceKinds = []struct {
 	kind string
 	err  error
 }{
-	{"moved", ErrMoved}, {"taken", rpc.ErrStaleTerm}, {"owned", rpc.ErrOwned}, {"history", rpc.ErrHistory}, {"fork", rpc.ErrFork}, {"other", rpc.ErrOtherGroup},
+	{"moved", ErrMoved}, {"failed-over", errFailedOver},
+	{"taken", rpc.ErrStaleTerm}, {"owned", rpc.ErrOwned}, {"history", rpc.ErrHistory}, {"fork", rpc.ErrFork}, {"other", rpc.ErrOtherGroup},
 }
 
 // readOnlyOf returns the stored form of err, or nil if err does not persist.
@@ -114,8 +113,9 @@ func (g *Group) RecordReadOnly(reason error) error {
 	if why == nil {
 		return nil
 	}
-	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
-	why.FailedOver = errors.Is(reason, errFailedOver) || describe.FailoverTerm(seen) != 0
+	if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); g.Proc.Config.Takeover && errors.Is(reason, rpc.ErrStaleTerm) && describe.FailoverTerm(seen) != 0 {
+		why = readOnlyOf(errFailedOver)
+	}
 	return g.Record.Change(func(f *Record) {
 		if f.ReadOnly = why; !g.superseded(f) {
 			f.Act = ActNone
