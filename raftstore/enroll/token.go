@@ -41,6 +41,9 @@ type Token struct {
 	Addresses   []string // HOST:PORT of members, at least one
 }
 
+// NewGateways is the name for which a token is issued to admit any number of gateways, each under a name that is new to the cluster.
+const NewGateways = "*"
+
 // NewToken returns a token with a new secret.
 func NewToken(role string, authority []byte, addresses []string) (Token, error) {
 	t := Token{Role: role, Fingerprint: sha256.Sum256(authority), Addresses: addresses[:min(len(addresses), AddressesMax)]}

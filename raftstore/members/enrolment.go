@@ -76,6 +76,9 @@ func (e *Enrolment) Enroll(ctx context.Context, r *peer.EnrollRequest) (*peer.En
 	}
 	hash := meta.TokenHash(enroll.Hash(r.GetSecret()))
 	newcomer := meta.Key{Hash: key, Subject: meta.Subject{Role: r.GetRole(), Name: r.GetName()}, Issued: e.opt.Now().Unix()}
+	if hash, err = e.ownToken(hash, newcomer); err != nil {
+		return nil, err
+	}
 	if err := e.mayEnroll(ctx, hash, newcomer); err != nil {
 		return nil, err
 	}

@@ -2,14 +2,18 @@ package members
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/raftstore/consensus"
 	"github.com/weirstor/weir/raftstore/enroll"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Limits on the lifetime of a token.
@@ -26,6 +30,9 @@ func (e *Enrolment) AddToken(ctx context.Context, r *rpc.AddTokenRequest) (*rpc.
 	}
 	if err := meta.CheckText("name", r.GetName()); err != nil {
 		return nil, err
+	}
+	if r.GetName() == enroll.NewGateways && r.GetRole() != rights.Gateway {
+		return nil, fmt.Errorf("%w: only a token for gateways can admit several computers", rpc.ErrBadRequest)
 	}
 	if e.opt.AuthorityCertificate == nil {
 		return nil, errNoAuthority
@@ -50,6 +57,41 @@ func (e *Enrolment) AddToken(ctx context.Context, r *rpc.AddTokenRequest) (*rpc.
 	}
 	e.log.Info("token issued", "token", t.Hash, "role", t.Role, "name", t.Name, "by", t.Issuer, "expires", time.Unix(0, t.Expires))
 	return &rpc.AddTokenReply{Token: secret.String(), Id: t.Hash.String(), Expires: t.Expires}, nil
+}
+
+// ownToken returns the single-use token that admits a newcomer. That is the presented one, unless it is for enroll.NewGateways: then
+// ownToken adds a token for the newcomer's name, which has no secret of its own.
+func (e *Enrolment) ownToken(presented meta.TokenHash, newcomer meta.Key) (meta.TokenHash, error) {
+	get := func(hash meta.TokenHash) (meta.Token, bool) {
+		return consensus.Try(e.raft, func(st *meta.State) (meta.Token, bool) { return st.Tokens.Get(hash) })
+	}
+	t, _ := get(presented)
+	now := e.opt.Now().UnixNano()
+	if t.Name != enroll.NewGateways || t.Role != newcomer.Role || now >= t.Expires {
+		return presented, nil // UseToken gives the reason for a refusal
+	}
+	t.Hash, t.Name = sha256.Sum256(append(presented[:], newcomer.Name...)), newcomer.Name
+	own, exists := get(t.Hash)
+	if own.Key == newcomer.Hash {
+		return t.Hash, nil // its reply was lost
+	}
+	if consensus.View(e.raft, func(st *meta.State) bool { return knowsGateway(st, newcomer.Subject) }) {
+		return t.Hash, fmt.Errorf("%w: the cluster already has a gateway %s; choose another name with --name, or get a token that replaces it "+
+			"(weir cluster token --role gateway --name %s)", rpc.ErrExists, t.Name, shell.Word(t.Name))
+	}
+	if exists {
+		return t.Hash, nil
+	}
+	_, err := e.raft.Propose(&meta.AddToken{Token: t, Now: now})
+	return t.Hash, err
+}
+
+// knowsGateway also looks at the tokens, because a new cluster does not list keys yet.
+func knowsGateway(st *meta.State, gateway meta.Subject) bool {
+	roster := st.Roster()
+	return len(st.OwnedBy(gateway.Name)) > 0 ||
+		slices.ContainsFunc(roster.Keys(), func(k meta.Key) bool { return k.Subject == gateway }) ||
+		slices.ContainsFunc(st.Tokens.All(), func(t meta.Token) bool { return t.Role == gateway.Role && t.Bearer == gateway.Name })
 }
 
 // Tokens implements rpc.ClusterServer.

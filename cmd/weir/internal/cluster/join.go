@@ -40,7 +40,7 @@ func clusterToken() *cobra.Command {
 	r.AddFlags(c)
 	f := c.Flags()
 	f.StringVar(&role, "role", "node", "role of the new member: `node|gateway|operator`")
-	f.StringVar(&name, "name", "", "name that the new member must have (default: any)")
+	f.StringVar(&name, "name", "", "name that the new member must have (default: any); '*' admits any number of new gateways")
 	f.DurationVar(&life, "ttl", time.Hour, "how long the token is valid")
 	c.AddCommand(
 		&cobra.Command{Use: "list", Short: "List the join tokens", Args: cobra.NoArgs,
