@@ -111,7 +111,7 @@ func (t *Table) disconnectLocked(volume ident.UUID, r *Rules) []uint64 {
 		ro, err := r.check(base(p.Name), p.Client)
 		u, _ := r.user(p.Client.User)
 		stays := err == nil && p.Reader == (ro || p.fixed) && (len(r.Users) == 0 || p.Client.Protocol != ISCSI || u.Secret == p.secret)
-		if !stays || t.localOnlyLocked(volume) && !p.Client.isLocal() {
+		if !stays || t.localOnlyLocked(volume) && !p.Client.trusted() {
 			p.cut(errors.New("the access rules of the volume have changed"))
 			cut = append(cut, id)
 		}

@@ -27,6 +27,8 @@ type Client struct {
 	Machine   string     // machine name reported by the initiator; may be empty
 	User      string     // authenticated CHAP name
 	TLS       []string   // names in the verified client certificate, if any; the first is for display
+
+	Privileged bool // it has connected over loopback, and its user could read the data anyway
 }
 
 // identity returns a key that is equal for all sessions of one client. See the package comment.

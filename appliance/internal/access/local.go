@@ -2,12 +2,19 @@ package access
 
 import "github.com/weirstor/weir/intercept/ident"
 
-// CloseByDefault makes a volume, with its points and clones, refuse the clients of other computers for as long as it has no rules.
+// CloseByDefault makes a volume, with its points and clones, refuse all but trusted clients for as long as it has no rules.
 // The setting is not stored, so the caller must repeat it after Open.
 func (t *Table) CloseByDefault(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.closedByDefault[volume] = true
+}
+
+// ClosedByDefault reports whether CloseByDefault was called for a volume.
+func (t *Table) ClosedByDefault(volume ident.UUID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.closedByDefault[volume]
 }
 
 // LocalOnly reports whether CloseByDefault is in effect for a volume.
@@ -22,4 +29,5 @@ func (t *Table) localOnlyLocked(volume ident.UUID) bool {
 	return t.mu.closedByDefault[volume] && r.open()
 }
 
-func (c Client) isLocal() bool { return c.Process > 0 || c.Addr.IsLoopback() }
+// trusted relies on the mode of a Unix socket, which admits only its owner and its group.
+func (c Client) trusted() bool { return c.Process > 0 || c.Privileged }

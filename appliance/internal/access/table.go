@@ -127,8 +127,8 @@ func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, err
 	if why := t.mu.closed[volume]; why != "" {
 		return false, refuse("volume %s %s", name, why)
 	}
-	if t.localOnlyLocked(volume) && !c.isLocal() {
-		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers; to grant access, run: weir volume access set %s --host %s",
+	if t.localOnlyLocked(volume) && !c.trusted() {
+		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers and users; to grant access, run: weir volume access set %s --host %s",
 			base(name), shell.Word(base(name)), shell.Word(c.Addr.Unmap().String()))
 	}
 	r := t.rulesLocked(volume)

@@ -80,13 +80,16 @@ func addressOf(a net.Addr) netip.Addr {
 
 // authorize is called by the NBD server before it reveals an export.
 func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) {
-	ro, err := g.table.Check(e.Owner, e.Name, nbdClient(p))
-	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, nbdClient(p), err)
+	c := nbdClient(p)
+	c.Privileged = g.privileged(e.Owner, p.Addr)
+	ro, err := g.table.Check(e.Owner, e.Name, c)
+	return nbd.Access{ReadOnly: ro}, g.refused("nbd", e.Name, c, err)
 }
 
 // attachNBD is called by the NBD server before a client's first request.
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	c := nbdClient(a.Peer)
+	c.Privileged = g.privileged(a.Export.Owner, a.Peer.Addr)
 	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
 		return nil, g.refused("nbd", a.Export.Name, c, err)
@@ -103,6 +106,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	g := s.admission
 	name := a.Target.Alias
 	c := iscsiClient(a)
+	c.Privileged = g.privileged(a.Target.Owner, a.Peer)
 	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {

@@ -26,6 +26,8 @@ func (s *Servers) StartForClones() error {
 	if err != nil {
 		return err
 	}
+	s.clones = machineClones{s.clones, s.proc, s.groups.Cluster, rules}
+	s.groups.Cluster.OnPoll(func() { s.clones.CloneDevices() }) // also records the clones that no client has asked for
 	s.admit(rules)
 	if err := s.startNBD(cloneExports{s.clones}, "serve-nbd", "NBD server for clones", s.proc.Config.ServeNBD); err != nil {
 		return err

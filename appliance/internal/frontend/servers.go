@@ -281,8 +281,8 @@ const exposedWarningsMax = 5
 // WarnExposed warns about the volumes, or at a provider node the clones, that any other machine may attach.
 func (s *Servers) WarnExposed() {
 	open := 0
-	look := func(name string, r access.Rules) {
-		if text, action := api.Exposure(name, describeAccess(r), s.proc.Addresses()); text != "" {
+	look := func(name string, id ident.UUID) {
+		if text, action := api.Exposure(name, s.describeRules(id, s.admission.table.Rules(id)), s.proc.Addresses()); text != "" {
 			if open++; open <= exposedWarningsMax {
 				s.proc.Event("warning", "access.open", text+"; to restrict it: "+action)
 			}
@@ -291,14 +291,14 @@ func (s *Servers) WarnExposed() {
 	if s.proc.HasGateway() {
 		volumes := s.groups.Volumes()
 		for _, v := range volumes {
-			look(v.Name(), s.admission.table.Rules(v.ID().UUID))
+			look(v.Name(), v.ID().UUID)
 		}
 		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 {
 			s.proc.Event("warning", "access.open", api.NewVolumesExposed(at))
 		}
 	} else {
 		for _, d := range s.clones.CloneDevices() {
-			look(d.Name(), s.admission.table.Rules(accessKey(d)))
+			look(d.Name(), accessKey(d))
 		}
 	}
 	if open > exposedWarningsMax {

@@ -180,7 +180,7 @@ func showAccess(p *output.Printer, a api.Access) {
 		}
 	}
 	if a.LocalOnly {
-		p.Row("clients", "on this computer", permissionText(a.ReadOnly))
+		p.Row("privileged clients", "on this computer", permissionText(a.ReadOnly))
 	} else if len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) == 0 {
 		p.Row("everybody", "-", permissionText(a.ReadOnly))
 	}
