@@ -28,11 +28,6 @@ func PlansCommand() *cobra.Command {
 			"One plan serves weir drill, weir migrate cutover --plan and weir failover --plan."}
 	r.AddFlags(c)
 
-	var draft calls.DraftPlanIn
-	create := cli.FromCall(r, calls.DraftPlan, &draft, func(p *output.Printer, s api.PlanSet) { printLines(p, s.Source) },
-		&cobra.Command{Use: "new", Short: "Print a plan file for the groups that are in no other plan"})
-	create.Flags().StringVar(&draft.Gateway, "gateway", "", "only the groups of `GATEWAY`")
-
 	var deletion calls.DeletePlanIn
 	remove := cli.FromCall(r, calls.DeletePlan, &deletion, nil, &cobra.Command{Use: "delete", Short: "Delete a plan and its reports"})
 	remove.Flags().BoolVar(&deletion.Force, "force", false, "although a run has not finished; its machines and clones are left behind")
@@ -43,7 +38,7 @@ func PlansCommand() *cobra.Command {
 	}, &cobra.Command{Use: "stop", Short: "End a plan's drill, and remove its machines"})
 	stop.Flags().BoolVar(&stopping.Force, "force", false, "also end a failover or move; the machines that it has started keep running")
 
-	c.AddCommand(create, setPlanCommand(r),
+	c.AddCommand(draftCommand(r), setPlanCommand(r),
 		cli.FromCall(r, calls.ListPlans, nil, showPlans, &cobra.Command{Use: "list", Short: "List the plans with their readiness, possible loss and last drill"}),
 		showPlanCommand(r), checkPlanCommand(r), reportCommand(r), stop, remove)
 	return c
