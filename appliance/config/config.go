@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -53,6 +54,8 @@ type Config struct {
 	IndexBytes  Size               `yaml:"index_bytes" for:"gateway up"` // memory limit of the deduplication index; 0: 0.1 % of the volumes plus 32 MiB, within Memory
 	Takeover    bool               `yaml:"takeover" for:"gateway up"`    // take over the group from another gateway
 
+	Scratch string `yaml:"scratch" for:"gateway up"` // default scratch directory of protected VMs
+
 	Pair Pair `yaml:"pair" for:"gateway"`
 
 	RPO    Duration `yaml:"rpo" for:"gateway up"` // recovery point objective of groups without their own; 0: none
@@ -77,8 +80,8 @@ type Config struct {
 
 	DiskPlaces []string `yaml:"disk_places,omitempty" for:"provider up"` // directories, devices and NBD servers allowed for standby disks; nil: any
 
-	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT at which a provider serves its clones
-	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // the same over iSCSI
+	ServeNBD   string `yaml:"serve_nbd" for:"provider"`   // HOST:PORT or unix:/PATH at which a provider serves its clones
+	ServeISCSI string `yaml:"serve_iscsi" for:"provider"` // HOST:PORT of the same over iSCSI
 
 	Hypervisors map[string]Hypervisor `yaml:"hypervisors,omitempty" for:"provider"` // by the name that recovery plans use
 	CheckHooks  map[string]string     `yaml:"check_hooks,omitempty" for:"provider"` // paths of the programs that the check "hook NAME" runs
@@ -234,9 +237,16 @@ func (d *Disk) check() error {
 // check validates the settings that all roles share.
 func (c *Config) check() error {
 	var errs []error
-	for name, addr := range map[string]string{"admin": c.Admin, "listen": c.Listen,
-		"serve_nbd": c.ServeNBD, "serve_iscsi": c.ServeISCSI} {
+	for name, addr := range map[string]string{"admin": c.Admin, "listen": c.Listen, "serve_iscsi": c.ServeISCSI} {
 		errs = append(errs, in(checkAddress(name, addr), name))
+	}
+	if !strings.HasPrefix(c.ServeNBD, unixPrefix) {
+		errs = append(errs, in(checkAddress("serve_nbd", c.ServeNBD), "serve_nbd"))
+	} else if _, err := ParseListeners(c.ServeNBD); err != nil {
+		errs = append(errs, in(fmt.Errorf("serve_nbd: %w", err), "serve_nbd"))
+	}
+	if c.Scratch != "" && !filepath.IsAbs(c.Scratch) {
+		errs = append(errs, in(fmt.Errorf("scratch: %q is not an absolute path", c.Scratch), "scratch"))
 	}
 	errs = append(errs, c.checkFrontends(), c.checkSurface(), in(c.Encryption.check(), "encryption"), in(c.S3.check(), "s3"))
 	errs = append(errs, in(c.Alerts.check(), "alerts"), in(c.Pair.check(), "pair"))

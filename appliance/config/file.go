@@ -28,6 +28,11 @@ func (c *Config) ReadFile(path string) error {
 	if len(b) > fileBytesMax {
 		return fmt.Errorf("configuration: %s is larger than %d bytes", path, fileBytesMax)
 	}
+	return c.Parse(path, b)
+}
+
+// Parse is ReadFile for the content b of a file.
+func (c *Config) Parse(path string, b []byte) error {
 	entries, err := c.read(b)
 	if err != nil {
 		return fmt.Errorf("configuration %s: %w", path, err)

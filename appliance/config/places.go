@@ -2,6 +2,9 @@ package config
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/weirstor/weir/raftstore/disk"
 )
@@ -13,4 +16,17 @@ func (c *Config) DiskAllowlist() (disk.Allowlist, error) {
 		return p, fmt.Errorf("disk_places: %w", err)
 	}
 	return p, nil
+}
+
+// StandbyDirectories returns the entries of DiskPlaces that are not devices, single files or NBD servers.
+func (c *Config) StandbyDirectories() (dirs []string) {
+	for _, place := range c.DiskPlaces {
+		if !filepath.IsAbs(place) || strings.HasPrefix(place+"/", "/dev/") {
+			continue
+		}
+		if info, err := os.Stat(place); err != nil || info.IsDir() {
+			dirs = append(dirs, filepath.Clean(place))
+		}
+	}
+	return dirs
 }

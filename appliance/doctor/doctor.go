@@ -23,6 +23,8 @@ type Finding struct {
 	Level  string `json:"level"`
 	Text   string `json:"text"`
 	Action string `json:"action,omitempty"` // what to do about it
+
+	Service string `json:"service,omitempty"` // the systemd unit that was checked, if any
 }
 
 // Options configure Examine.
@@ -49,10 +51,14 @@ func Examine(ctx context.Context, opt Options) []Finding {
 		r.add("disk", Note, "give --data DIR to check the disk, the certificates and the permissions", "no data directory is named")
 		return r.sorted()
 	}
-	r.disk(ctx, opt.Config.Data)
-	r.certificates(opt.Config)
-	r.permissions(opt.Config.Data)
+	r.dataDirectory(ctx, opt.Config)
 	return r.sorted()
+}
+
+func (r *report) dataDirectory(ctx context.Context, c config.Config) {
+	r.disk(ctx, c.Data)
+	r.certificates(c)
+	r.permissions(c.Data)
 }
 
 // Worst returns the most severe level among the findings.
@@ -81,7 +87,7 @@ func (r *report) add(check, level, action, format string, args ...any) {
 	if level == OK {
 		action = ""
 	}
-	r.findings = append(r.findings, Finding{check, level, fmt.Sprintf(format, args...), action})
+	r.findings = append(r.findings, Finding{Check: check, Level: level, Text: fmt.Sprintf(format, args...), Action: action})
 }
 
 func (r *report) sorted() []Finding {

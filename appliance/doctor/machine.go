@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/admin/runfile"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -92,6 +93,9 @@ func (r *report) ports(c config.Config) {
 			a := d.Addresses
 			for _, l := range strings.Split(strings.Join([]string{a.Admin, a.NBD, a.ISCSI, a.Provider, a.NBDListeners, a.ISCSIListeners}, ","), ",") {
 				running[l] = true
+				if _, port, _ := net.SplitHostPort(l); config.Wildcard(l) {
+					running[":"+port], running["0.0.0.0:"+port] = true, true
+				}
 			}
 		}
 	}
@@ -102,7 +106,7 @@ func (r *report) ports(c config.Config) {
 		}
 		for _, l := range list {
 			if l.Network == "tcp" {
-				r.port(p.name, l.Address, running[l.Address])
+				r.port(p.name, l.Address, running[l.Address] || p.name == "listen" && c.Advertise != "" && running[c.Advertise])
 			}
 		}
 	}
@@ -130,7 +134,11 @@ func (r *report) permissions(dir string) {
 		r.add("permissions", Note, "weir creates it at the first start", "%s: %v", dir, err)
 		return
 	}
-	if st.Mode().Perm()&0o077 != 0 {
+	others := os.FileMode(0o077)
+	if account, err := service.LookupUser(); err == nil && int(st.Sys().(*syscall.Stat_t).Gid) == account.GID {
+		others = 0o027 // the units let the service's own group read the directory
+	}
+	if st.Mode().Perm()&others != 0 {
 		r.add("permissions", Warning, "chmod 700 "+shell.Word(dir), "%s can be used by others (mode %04o)", dir, st.Mode().Perm())
 	} else {
 		r.add("permissions", OK, "", "%s is accessible only to its owner", dir)

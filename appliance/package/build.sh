@@ -38,7 +38,8 @@ Architecture: amd64
 Maintainer: The Weir authors <weir@localhost>
 Installed-Size: $(du -sk --exclude=DEBIAN "$tree" | cut -f1)
 Depends: adduser | systemd
-Suggests: qemu-utils, nbd-client
+Recommends: qemu-utils
+Suggests: libvirt-daemon-system, nbd-client
 Section: admin
 Priority: optional
 Homepage: https://github.com/weirstor/weir

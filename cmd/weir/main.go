@@ -27,6 +27,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/points"
 	"github.com/weirstor/weir/cmd/weir/internal/protect"
 	"github.com/weirstor/weir/cmd/weir/internal/recovery"
+	"github.com/weirstor/weir/cmd/weir/internal/setup"
 	"github.com/weirstor/weir/cmd/weir/internal/standby"
 	"github.com/weirstor/weir/cmd/weir/internal/status"
 	"github.com/weirstor/weir/cmd/weir/internal/volumes"
@@ -102,7 +103,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
+	add("Run Weir", setup.Command(), daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
 	add("Protect machines", protect.Command(), recovery.MachineCommand(),
 		volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
 	add("Recover and migrate", points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),

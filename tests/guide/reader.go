@@ -24,9 +24,10 @@ type Reader struct {
 	page     string
 	bin      string // directory with a link named "weir" to the binary
 	left     []command
-	taken    command           // the last command returned by Take
-	machines map[string]string // data directory for each prompt
-	replaced []string          // old and new strings for Replace, newest pair first
+	taken    command             // the last command returned by Take
+	machines map[string]string   // data directory for each prompt
+	shells   map[string][]string // for each prompt of another computer, the words that run a program there
+	replaced []string            // old and new strings for Replace, newest pair first
 }
 
 // Follow returns a Reader for a page in docs/guide, which runs binary as "weir". If sections are given, only the commands
@@ -41,7 +42,8 @@ func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &Reader{Dir: t.TempDir(), t: t, ctx: ctx, page: page, bin: t.TempDir(), left: commands(string(text), sections...), machines: map[string]string{}}
+	r := &Reader{Dir: t.TempDir(), t: t, ctx: ctx, page: page, bin: t.TempDir(), left: commands(string(text), sections...), machines: map[string]string{},
+		shells: map[string][]string{}}
 	if err := os.Symlink(binary, filepath.Join(r.bin, "weir")); err != nil {
 		t.Fatal(err)
 	}
@@ -55,6 +57,10 @@ func Follow(t *testing.T, ctx context.Context, binary, page string, sections ...
 
 // On directs commands with the prompt machine to the daemon whose data directory is data.
 func (r *Reader) On(machine, data string) { r.machines[machine] = data }
+
+// Through runs the commands with the prompt machine on another computer. The words of enter run a program there, with its own
+// environment.
+func (r *Reader) Through(machine string, enter []string) { r.shells[machine] = enter }
 
 // Replace substitutes the test's value here for the path, address or name onPage, in commands and in their expected
 // output. Later calls take precedence.
@@ -162,7 +168,8 @@ func (r *Reader) try(c command, code int) (string, error) {
 	if !known {
 		data = r.Dir // no daemon runs here; the default address could reach a real one
 	}
-	cmd := exec.CommandContext(r.ctx, "bash", "-o", "pipefail", "-c", c.text)
+	words := slices.Concat(r.shells[c.machine], []string{"bash", "-o", "pipefail", "-c", c.text})
+	cmd := exec.CommandContext(r.ctx, words[0], words[1:]...)
 	cmd.Dir, cmd.WaitDelay = r.Dir, time.Second
 	cmd.Env = append(os.Environ(), "PATH="+r.bin+":"+os.Getenv("PATH"), "WEIR_DATA="+data, "WEIR_ADMIN=", "WEIR_CONTEXT=")
 	out, err := cmd.CombinedOutput()

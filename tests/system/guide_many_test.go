@@ -3,8 +3,6 @@ package system
 import (
 	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -40,10 +38,11 @@ func TestGuideManyMachines(t *testing.T) {
 		source.Virsh(t, "start", name)
 		testenv.Progress(t, "started %s", name)
 	}
-	page := guide.Follow(t, ctx, weirBinary, "many-machines.md")
+	page := guide.Follow(t, ctx, weirBinary, "many-machines.md", "Protect the machines", "Prove that they start", "When the site is lost")
 	page.Dir = s.dir
 	page.On("gw1", s.gateway.Data)
 	page.On("p1", s.node.Data)
+	page.Replace("--check agent", "--check 'hook true'")
 	page.Replace("/srv/standby", t.TempDir())
 	page.Replace("protect vm ", "protect vm --libvirt "+shell.Word(source.URI)+" --scratch "+shell.Word(virttest.Dir(t))+" ")
 
@@ -56,12 +55,6 @@ func TestGuideManyMachines(t *testing.T) {
 	weir(t, ctx, s.gateway, "wait", "--all")
 
 	page.Run("recovery new")
-	draft, err := os.ReadFile(filepath.Join(s.dir, "site.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.file(t, "site.yaml", strings.ReplaceAll(string(draft), "check: []", "check: [hook true]"))
-	page.Run("recovery set")
 	page.Run("drill")
 	testenv.Progress(t, "the drill has passed")
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/appliance/setup/service"
 )
 
 const (
@@ -130,7 +132,7 @@ func (m *Machine) Readdress(ctx context.Context, n *Network) error {
 func (m *Machine) Start(ctx context.Context, roles []string) error {
 	err := m.Run(ctx, "networkctl", "reload")
 	for _, role := range roles {
-		err = errors.Join(err, m.Run(ctx, "systemctl", "start", "--no-block", "weir-"+role+".service"))
+		err = errors.Join(err, m.Run(ctx, "systemctl", "start", "--no-block", service.Role(role).Unit()))
 	}
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -289,17 +289,8 @@ func (m *Machine) config(name string, b []byte) error {
 			return err
 		}
 	}
-	if err := os.WriteFile(path, b, 0o600); err != nil {
+	if err := service.WriteFile(path, 0o600, b); err != nil {
 		return err
 	}
 	return m.Own(path)
-}
-
-// RunProgram runs a program. If the program fails, the error includes its output.
-func RunProgram(ctx context.Context, args ...string) error {
-	out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
-	}
-	return nil
 }

@@ -22,7 +22,7 @@ const defaultScratch = "/var/tmp"
 // configOf validates a request. The result lacks the owner and the UUID.
 func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 	c := vm.Config{Libvirt: in.Libvirt, QMP: in.QMP, GuestAgent: in.GuestAgent, Freeze: in.Freeze,
-		Scratch: filepath.Clean(cmp.Or(in.Scratch, defaultScratch)), ScratchLimit: in.ScratchLimit}
+		Scratch: filepath.Clean(cmp.Or(in.Scratch, s.proc.Config.Scratch, defaultScratch)), ScratchLimit: in.ScratchLimit}
 	invalid := func(field string, err error) (vm.Config, error) {
 		return c, api.At(field, fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}

@@ -43,7 +43,7 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	}
 	if err != nil {
 		return out, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s",
-			api.Step("check that libvirt runs on the gateway's host; to give the packaged gateway access to it from its next start", "sudo usermod -aG libvirt weir"))
+			api.Step("check that libvirt runs on the gateway's host; to give the packaged gateway access to it", "sudo weir setup source"))
 	}
 	if err := s.rememberDaemon(config.Libvirt, in); err != nil {
 		return out, err

@@ -25,10 +25,13 @@ import (
 type Remote struct {
 	context, admin, data, token, ca, fingerprint string
 	JSON                                         bool
+
+	command *cobra.Command // that has the flags
 }
 
 // AddFlags adds the connection flags and --json to c and its subcommands.
 func (r *Remote) AddFlags(c *cobra.Command) {
+	r.command = c
 	p := c.PersistentFlags()
 	p.StringVar(&r.context, "context", "", "saved `CONTEXT` that selects the daemon; see weir context (WEIR_CONTEXT)")
 	p.StringVar(&r.admin, "admin", "", "`ADDRESS` of the daemon (WEIR_ADMIN; default "+client.DefaultAddress+")")
@@ -39,8 +42,8 @@ func (r *Remote) AddFlags(c *cobra.Command) {
 	p.BoolVar(&r.JSON, "json", false, "print JSON")
 }
 
-// Connect returns a client for the daemon. The flags take precedence, then the environment, the current context and the default
-// address.
+// Connect returns a client for the daemon. The flags take precedence, then the environment, the current context, the packaged
+// services and the default address.
 func (r *Remote) Connect() (*client.Client, error) {
 	known, err := r.selectedContext()
 	if err != nil {
@@ -54,6 +57,11 @@ func (r *Remote) Connect() (*client.Client, error) {
 	}
 	if opt.Token, err = r.readToken(known.TokenFile); err != nil {
 		return nil, err
+	}
+	if opt.Address == "" && opt.Data == "" && opt.Token == "" {
+		if opt.Data, err = serviceData(r.command); err != nil {
+			return nil, err
+		}
 	}
 	if opt.Fingerprint == "" && r.ca == "" {
 		opt.Fingerprint = known.Fingerprint

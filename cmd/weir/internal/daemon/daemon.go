@@ -244,7 +244,7 @@ func ProviderCommand() *cobra.Command {
 	p.BoolVar(&f.flags.Bootstrap, "bootstrap", false, "create a new cluster with this node, unless the data directory already has one")
 	p.StringVar(&f.flags.Join, "join", "", "`HOST:PORT` of a node to join through; also finds the cluster again if all addresses have changed")
 	p.IntVar(&f.flags.Replicas, "replicas", 0, "number of replicas of each group in a new cluster; 0 means the default, 3")
-	p.StringVar(&f.flags.ServeNBD, "serve-nbd", f.flags.ServeNBD, "`HOST:PORT` at which this node serves its clones over NBD (see weir snapshot serve)")
+	p.StringVar(&f.flags.ServeNBD, "serve-nbd", f.flags.ServeNBD, "`HOST:PORT` or unix:/PATH at which this node serves its clones over NBD (see weir snapshot serve)")
 	p.Var(&f.flags.Writes, "writes", "when writes to clones are acknowledged: stable (once on stable storage) or cached (faster)")
 	p.StringVar(&f.flags.ServeISCSI, "serve-iscsi", f.flags.ServeISCSI, "`HOST:PORT` at which this node serves its clones over iSCSI")
 	p.IntVar(&f.flags.KeepLast, "keep-last", 0, "number of unnamed recovery points to keep for a new group; 0 means the default rule, and -1 all")

@@ -7,9 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/user"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/image/firstboot"
 	"github.com/weirstor/weir/appliance/image/slots"
 	"github.com/weirstor/weir/appliance/image/welcome"
+	"github.com/weirstor/weir/appliance/setup/service"
 )
 
 const (
@@ -56,13 +54,13 @@ func logger(c *cobra.Command) func(format string, args ...any) {
 }
 
 func thisMachine(c *cobra.Command) *firstboot.Machine {
-	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: firstboot.RunProgram, Own: ownedBy("weir"), Say: logger(c),
-		Memory: &slots.Boot{Dir: bootDir, Run: firstboot.RunProgram}, Wait: diskWait, Quiet: diskQuiet}
+	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: service.Run, Own: service.Own, Say: logger(c),
+		Memory: &slots.Boot{Dir: bootDir, Run: service.Run}, Wait: diskWait, Quiet: diskQuiet}
 }
 
 func bootPartition() (*slots.Boot, error) {
 	b, err := os.ReadFile("/proc/cmdline")
-	return &slots.Boot{Dir: bootDir, Cmdline: string(b), Keys: updateKeys, Run: firstboot.RunProgram}, err
+	return &slots.Boot{Dir: bootDir, Cmdline: string(b), Keys: updateKeys, Run: service.Run}, err
 }
 
 func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
@@ -76,10 +74,8 @@ func setUp(ctx context.Context, c *cobra.Command, _ []string) error {
 // roleUnits returns the systemd units of the configured roles.
 func roleUnits() []string {
 	var out []string
-	for _, r := range firstboot.Roles {
-		if _, err := os.Stat(filepath.Join("/etc/weir", r+".yaml")); err == nil {
-			out = append(out, "weir-"+r+".service")
-		}
+	for _, r := range service.Configured() {
+		out = append(out, r.Unit())
 	}
 	return out
 }
@@ -93,7 +89,7 @@ func confirmVersion(ctx context.Context, c *cobra.Command, _ []string) error {
 	defer cancel()
 	if err := b.Trial(trial, append([]string{"weir-setup.service"}, roleUnits()...), trialChecks, trialEvery); err != nil {
 		logger(c)("%v; starting the previous version again", err)
-		return firstboot.RunProgram(ctx, "systemctl", "reboot")
+		return service.Run(ctx, "systemctl", "reboot")
 	}
 	logger(c)("version %s has started and is now the current one", b.Running())
 	return nil
@@ -109,22 +105,6 @@ func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
 		logger(c)("version %s runs after the next restart", to)
 	}
 	return err
-}
-
-// ownedBy returns a function that makes the named user the owner of a file.
-func ownedBy(name string) func(string) error {
-	return func(path string) error {
-		u, err := user.Lookup(name)
-		if err != nil {
-			return err
-		}
-		uid, uerr := strconv.Atoi(u.Uid)
-		gid, gerr := strconv.Atoi(u.Gid)
-		if uerr != nil || gerr != nil {
-			return fmt.Errorf("user %s has ID %s:%s", name, u.Uid, u.Gid)
-		}
-		return os.Chown(path, uid, gid)
-	}
 }
 
 // setupLinkPath is the file in which the setup page stores its address for the console.
@@ -172,7 +152,7 @@ func serveConsole(ctx context.Context, c *cobra.Command, _ []string) error {
 	}
 	m := thisMachine(c)
 	return (&console.Console{In: os.Stdin, Out: os.Stdout, Machine: m, Versions: b, Status: statusLines,
-		Update: func() (io.ReadCloser, error) { return updateFile(m) }, Run: firstboot.RunProgram}).Serve(ctx)
+		Update: func() (io.ReadCloser, error) { return updateFile(m) }, Run: service.Run}).Serve(ctx)
 }
 
 // statusLines returns the machine's status for the console.
@@ -186,7 +166,7 @@ func statusLines() []string {
 	defer cancel()
 	for _, u := range roleUnits() {
 		state := "is up"
-		if err := firstboot.RunProgram(ctx, "systemctl", "is-active", u); err != nil {
+		if err := service.Run(ctx, "systemctl", "is-active", u); err != nil {
 			state = "is not up: " + err.Error()
 		}
 		out = append(out, u+" "+state)

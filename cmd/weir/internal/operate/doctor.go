@@ -5,31 +5,36 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/doctor"
+	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
 // DoctorCommand returns weir doctor.
 func DoctorCommand() *cobra.Command {
-	var file, data string
+	var file, data, sandbox string
 	var asJSON, strict bool
 	opt := doctor.Options{}
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check this computer's kernel, limits, ports, clock, disk, certificates and permissions", Args: cobra.NoArgs,
-		Long: "Run it as the daemon's user. The daemon does not have to be running. To measure how fast the disk syncs, the command\n" +
-			"writes a small file in the data directory and removes it again.\n\n" +
+		Long: "With the package, run it as root, without --data or --config. It then checks each service as its user and in its sandbox,\n" +
+			"including everything that weir setup arranges, for which it briefly starts a paused VM.\n\n" +
+			"Otherwise, run it as the daemon's user. The daemon does not have to be running. To measure how fast the disk syncs, the\n" +
+			"command writes a small file in the data directory and removes it again.\n\n" +
 			"The exit code is 1 if it finds an error, and with --strict also if it finds a warning.",
-		Example: "  weir doctor --data /var/lib/weir --peer p1.example:8480",
+		Example: "  weir doctor\n  weir doctor --data /var/lib/weir --peer p1.example:8480",
 		RunE: func(c *cobra.Command, _ []string) error {
+			if sandbox != "" {
+				return output.Print(c, true, doctor.ExamineInSandbox(c.Context(), service.Role(sandbox)), nil)
+			}
 			opt.Config = config.Default()
 			if file != "" {
 				if err := opt.Config.ReadFile(file); err != nil {
@@ -42,8 +47,13 @@ func DoctorCommand() *cobra.Command {
 			if opt.Config.Data == "" {
 				opt.Config.Data = os.Getenv("WEIR_DATA")
 			}
-			found := doctor.Examine(c.Context(), opt)
-			if err := output.Print(c, asJSON, found, func(p *output.Printer) { showFindings(p, found) }); err != nil {
+			var found []doctor.Finding
+			if file == "" && opt.Config.Data == "" && service.Manageable() && len(service.Configured()) > 0 {
+				found = doctor.ExamineServices(c.Context(), opt.Peers)
+			} else {
+				found = doctor.Examine(c.Context(), opt)
+			}
+			if err := output.Print(c, asJSON, found, func(p *output.Printer) { render.Findings(p, found) }); err != nil {
 				return err
 			}
 			if worst := doctor.Worst(found); worst == doctor.Error || strict && worst == doctor.Warning {
@@ -58,26 +68,9 @@ func DoctorCommand() *cobra.Command {
 	f.StringSliceVar(&opt.Peers, "peer", nil, "`HOST:PORT` or URL of other admin ports whose clocks are compared; may be repeated")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	f.BoolVar(&strict, "strict", false, "exit with 1 for warnings too")
+	f.StringVar(&sandbox, doctor.SandboxFlag, "", "print the findings from inside the sandbox of the service `ROLE`")
+	f.Lookup(doctor.SandboxFlag).Hidden = true
 	return c
-}
-
-func showFindings(p *output.Printer, all []doctor.Finding) {
-	for _, f := range all {
-		level := f.Level
-		if level == doctor.Warning || level == doctor.Error {
-			level = strings.ToUpper(level)
-		}
-		p.Row(level, f.Check, f.Text)
-		for i, l := range api.AdviceLines(f.Action) {
-			prefix := "    "
-			if i == 0 {
-				prefix = "do: "
-			} else if l.Command {
-				prefix += "  "
-			}
-			p.Row("", "", prefix+l.Text)
-		}
-	}
 }
 
 // SupportCommand returns weir support-bundle.

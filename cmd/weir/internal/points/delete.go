@@ -1,12 +1,9 @@
 package points
 
 import (
-	"bufio"
 	"fmt"
-	"os"
 	"strings"
 
-	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -49,7 +46,7 @@ func deleteSnapshot(c *cobra.Command, d *client.Client, what string, yes bool) e
 		}
 	}
 	list := api.ShortList(others, 20)
-	if len(others) > 0 && !yes && !confirmed(c, fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)) {
+	if len(others) > 0 && !yes && !cli.Confirmed(c, fmt.Sprintf("Point %s also contains %s. Delete it for all volumes?", at.Label(), list)) {
 		return fmt.Errorf("%w: the point was not deleted", api.ErrConflict)
 	}
 	if err := d.DeleteSnapshot(c.Context(), at.Group, at.Point); err != nil {
@@ -68,25 +65,4 @@ func refuseEarlier(at lookup.Found, yes bool) error {
 	}
 	return api.Advise(fmt.Errorf("%w: point %s contains an earlier volume that was also called %s, not the present one; nothing was changed",
 		api.ErrConflict, at.Label(), at.Volume), "if you mean that volume, add --yes")
-}
-
-// confirmed asks a question at a terminal. Without a terminal it reports true, because scripts cannot answer.
-func confirmed(c *cobra.Command, question string) bool {
-	in, isFile := c.InOrStdin().(*os.File)
-	out, isFileToo := c.ErrOrStderr().(*os.File)
-	if !isFile || !isFileToo || !isatty.IsTerminal(in.Fd()) || !isatty.IsTerminal(out.Fd()) {
-		return true
-	}
-	fmt.Fprintf(out, "%s [y/N] ", question)
-	answers := make(chan string, 1)
-	go func() { // a read from a terminal cannot be cancelled, and ends with the process
-		line, _ := bufio.NewReader(in).ReadString('\n')
-		answers <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case answer := <-answers:
-		return answer == "y" || answer == "yes"
-	case <-c.Context().Done():
-		return false
-	}
 }

@@ -67,7 +67,7 @@ func vmCommand() *cobra.Command {
 	f.StringVar(&o.request.QMP, "qmp", "", "`PATH` of a QMP socket that only Weir uses, for a VM without libvirt")
 	f.BoolVar(&o.request.Freeze, "freeze", false, "have the guest agent freeze the file systems at the start of each round")
 	f.StringVar(&o.request.GuestAgent, "guest-agent", "", "`PATH` of the guest agent's socket, for --freeze with --qmp")
-	f.StringVar(&o.scratch, "scratch", "", "`DIR` for the data that the guest overwrites during a round; DIR:SIZE limits it (default /var/tmp)")
+	f.StringVar(&o.scratch, "scratch", "", "`DIR` for the data that the guest overwrites during a round; DIR:SIZE limits it (default: the setting scratch, or /var/tmp)")
 	o.common.AddFlags(c)
 	return cli.WithRemoteFlags(r, c)
 }

@@ -1,0 +1,108 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net"
+	"path/filepath"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/replicate/dial"
+)
+
+// SandboxFlag is the flag of weir doctor that prints the result of ExamineInSandbox as JSON.
+const SandboxFlag = "in-sandbox"
+
+// ExamineServices checks the computer, and each configured service as its user and in its sandbox. It needs root.
+func ExamineServices(ctx context.Context, peers []string) []Finding {
+	var r report
+	r.kernel()
+	r.clock()
+	for _, p := range peers {
+		r.peer(ctx, p)
+	}
+	all := r.sorted()
+	for _, role := range service.Configured() {
+		for _, f := range examineService(ctx, role) {
+			f.Service = role.Unit()
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+func examineService(ctx context.Context, role service.Role) []Finding {
+	var r report
+	switch unit := role.Unit(); {
+	case !role.Active(ctx):
+		r.add("service", Error, api.Step("to see why", "systemctl status "+unit), "%s is not running", unit)
+	case !role.Enabled(ctx):
+		r.add("service", Warning, "systemctl enable "+unit, "%s does not start at boot", unit)
+	default:
+		r.add("service", OK, "", "%s is running, and starts at boot", unit)
+	}
+	var inside []Finding
+	out, err := role.RunInSandbox(ctx, "doctor", "--"+SandboxFlag, string(role))
+	if err = cmp.Or(err, json.Unmarshal(out, &inside)); err != nil {
+		r.add("service", Error, "", "the remaining checks could not run: %v", err)
+	}
+	return append(r.sorted(), inside...)
+}
+
+// ExamineInSandbox runs the checks whose results depend on the user and the sandbox of a service.
+func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
+	var r report
+	c := config.Default()
+	if err := c.ReadFile(role.ConfigFile()); err != nil {
+		r.add("service", Error, "correct the file", "%v", err)
+		return r.findings
+	}
+	c.Data = role.Data()
+	if role == service.Provider {
+		c.NBD, c.ISCSI = c.ServeNBD, c.ServeISCSI
+	} else if role == service.Gateway || !c.Listens() {
+		c.Listen = config.Off
+	}
+	r.limits()
+	r.ports(c)
+	if role == service.Gateway {
+		r.providers(ctx, c)
+	}
+	r.access(ctx, c)
+	r.bucket(ctx, c)
+	r.dataDirectory(ctx, c)
+	r.virtualization(ctx, c)
+	return r.sorted()
+}
+
+// providers checks that a gateway can connect to at least one node.
+func (r *report) providers(ctx context.Context, c config.Config) {
+	known, err := certs.Members(cmp.Or(c.Certs, filepath.Join(c.Data, "certs")))
+	for _, address := range slices.Concat(c.Providers, known) {
+		var conn net.Conn
+		attempt, cancel := context.WithTimeout(ctx, peerTimeout)
+		conn, err = dial.TCP(attempt, address)
+		cancel()
+		if err == nil {
+			conn.Close()
+			r.add("ports", OK, "", "the provider node at %s is reachable", address)
+			return
+		}
+	}
+	if err != nil {
+		r.add("ports", Error, "check that the node is running, and that firewalls allow its port", "no provider node is reachable: %v", err)
+	}
+}
+
+// setUpAgain is the advice for everything that weir setup arranges.
+func setUpAgain() string {
+	if slices.Contains(service.Configured(), service.Provider) {
+		return api.Step("to repair the set-up", "weir setup standby")
+	}
+	return api.Step("to repair the set-up", "weir setup source")
+}

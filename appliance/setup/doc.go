@@ -1,0 +1,10 @@
+// Package setup prepares a libvirt host on which the Debian package is installed. A source host runs a gateway. A standby host runs a
+// provider node, and a gateway that protects the machines after a failover.
+//
+// [Source] and [Standby] only inspect the computer, and return the changes that are missing. They keep no record of their own, so a
+// repeated set-up resumes an interrupted one, repairs a damaged one, and otherwise does nothing. Settings that an administrator has
+// made are kept.
+//
+// The services get the capability CAP_DAC_OVERRIDE, because libvirt creates images with mode 0600, which disables inherited ACLs, and
+// changes their owner whenever a VM starts or stops. Their access to libvirt is already equivalent to root.
+package setup

@@ -1,0 +1,273 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/raftstore/enroll"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// The default directories. They lie outside /var/lib/weir, which QEMU cannot enter.
+const (
+	DefaultScratch = "/var/lib/weir-scratch"
+	DefaultStandby = "/srv/standby"
+)
+
+const (
+	cloneSocket = "/var/lib/weir-clones/nbd.sock"
+	nodePort    = "8481"
+	secondAdmin = "127.0.0.1:8479" // of a gateway beside a node
+	tokenLife   = time.Hour
+	leaderWait  = time.Minute
+)
+
+// Options are the administrator's choices. An empty one keeps the current setting, or selects the default.
+type Options struct {
+	Name    string // of the gateway and the node; it cannot be changed later
+	Scratch string
+	Address string // HOST or HOST:PORT at which source hosts reach the node
+	Standby string // directory for standby disks
+
+	// InitCluster and Join store certificates in dir, as the owner of its nearest existing parent.
+	InitCluster func(dir, name string) error
+	Join        func(ctx context.Context, dir, token, name string, via []string) error
+}
+
+// Change is one step of a set-up. Steps must be applied in order.
+type Change struct {
+	Text  string
+	Apply func(context.Context) error
+}
+
+// Source returns the changes that make this computer a source host. The token may be empty if its gateway has already joined.
+func Source(ctx context.Context, o Options, token string) ([]Change, error) {
+	p, err := newPlanner(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	if p.node.exists {
+		return nil, api.Advise(fmt.Errorf("%w: this computer runs a provider node, so it cannot be a source host", api.ErrConflict),
+			"%s", api.Step("to complete or repair its set-up", "weir setup standby"))
+	}
+	if err := checkToken(token, p.gateway); err != nil {
+		return nil, err
+	}
+	var via []string
+	if o.Address != "" {
+		via = []string{withPort(o.Address)}
+		p.gateway.set("providers", list(via...))
+	}
+	if p.gateway.identity == nil { // first, so that a refused token leaves nothing to undo
+		p.add(func(ctx context.Context) error { return o.Join(ctx, p.gateway.certs(), token, p.Name, via) }, "Join the cluster as gateway %s.", p.Name)
+	}
+	p.libvirtAccess()
+	if err := p.configureGateway(); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(p.allowSockets(), p.start(ctx, p.gateway)); err != nil {
+		return nil, err
+	}
+	return p.changes, nil
+}
+
+func checkToken(token string, gateway *settings) error {
+	again := api.Step("to get the line for a source host, run on the standby host", "weir setup standby")
+	if token == "" && gateway.identity != nil {
+		return nil
+	}
+	t, err := enroll.Parse(token)
+	switch {
+	case token == "":
+		return api.Advise(fmt.Errorf("%w: this computer has not joined a cluster, so it needs a token", api.ErrInvalid), "%s", again)
+	case err != nil:
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s", again)
+	case t.Role != string(certs.Gateway):
+		return api.Advise(fmt.Errorf("%w: the token is for the role %s, and not for a gateway", api.ErrInvalid, t.Role), "%s", again)
+	case gateway.identity != nil && sha256.Sum256(gateway.identity.Authority()) != t.Fingerprint:
+		return otherCluster(gateway)
+	}
+	return nil
+}
+
+func otherCluster(gateway *settings) error {
+	return api.Advise(fmt.Errorf("%w: the gateway of this computer belongs to another cluster, %s; nothing was changed", api.ErrConflict, gateway.identity.Identity.Cluster),
+		"if that cluster and the gateway's data are no longer needed, stop the service, move %s and %s away, and repeat the command", gateway.role.Data(), gateway.role.ConfigFile())
+}
+
+// Standby returns the changes that make this computer a standby host.
+func Standby(ctx context.Context, o Options) ([]Change, error) {
+	p, err := newPlanner(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	node, gateway := p.node, p.gateway
+	if gateway.identity != nil && (node.identity == nil || node.identity.Identity.Cluster != gateway.identity.Identity.Cluster) {
+		return nil, otherCluster(gateway)
+	}
+	p.libvirtAccess()
+	if err := p.configureNode(); err != nil {
+		return nil, err
+	}
+	local := node.Listen // the advertised address may be that of a router, which does not forward from inside
+	if _, port, _ := net.SplitHostPort(local); config.Wildcard(local) {
+		local = net.JoinHostPort("127.0.0.1", port)
+	}
+	if !gateway.exists {
+		gateway.set("admin", scalar(secondAdmin))
+		gateway.set("providers", list(local))
+	}
+	if err := p.configureGateway(); err != nil {
+		return nil, err
+	}
+	if node.identity == nil {
+		if entries, _ := os.ReadDir(node.role.Data()); !node.Bootstrap || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == "provider" }) {
+			return nil, api.Advise(fmt.Errorf("%w: the node of this computer is meant for an existing cluster, but has no certificate in %s", api.ErrConflict, node.certs()),
+				"restore the certificate or join that cluster, and repeat the command")
+		}
+		p.add(func(context.Context) error { return o.InitCluster(node.certs(), p.Name) }, "Create a cluster with the node %s.", p.Name)
+	}
+	if err := errors.Join(p.allowSockets(), p.start(ctx, node)); err != nil {
+		return nil, err
+	}
+	if gateway.identity == nil {
+		p.add(func(ctx context.Context) error {
+			t, err := createToken(ctx, "")
+			if err != nil {
+				return err
+			}
+			return o.Join(ctx, gateway.certs(), t.Token, p.Name, []string{local})
+		}, "Join it as gateway %s, which protects machines after a failover.", p.Name)
+	}
+	err = p.start(ctx, gateway)
+	p.joinSite(ctx)
+	return p.changes, err
+}
+
+// SourceToken returns a token with which any number of source hosts can join the cluster of this standby host, and the addresses
+// to which they connect.
+func SourceToken(ctx context.Context) (api.JoinToken, []string, error) {
+	t, err := createToken(ctx, enroll.NewGateways)
+	if err != nil {
+		return t, nil, err
+	}
+	parsed, err := enroll.Parse(t.Token)
+	return t, parsed.Addresses, err
+}
+
+func createToken(ctx context.Context, name string) (t api.JoinToken, err error) {
+	err = atNode(ctx, func(ctx context.Context, node *client.Client) error {
+		t, err = node.CreateJoinToken(ctx, api.JoinTokenCreate{Role: string(certs.Gateway), Name: name, Seconds: int64(tokenLife.Seconds())})
+		return err
+	})
+	return t, err
+}
+
+// atNode repeats a call while this host's node, which may have just started, has no leader.
+func atNode(ctx context.Context, call func(context.Context, *client.Client) error) error {
+	node, err := client.New(client.Options{Data: service.Provider.Data()})
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	ctx, cancel := context.WithTimeout(ctx, leaderWait)
+	defer cancel()
+	for {
+		if err := call(ctx, node); !errors.Is(err, api.ErrUnavailable) || backoff.Sleep(ctx, time.Second) != nil {
+			return err
+		}
+	}
+}
+
+func (p *planner) configureGateway() error {
+	g := p.gateway
+	if !g.exists { // an existing gateway may have hosts at the default addresses
+		g.set("nbd", scalar(config.Off))
+		g.set("iscsi", scalar(config.Off))
+	}
+	scratch := filepath.Clean(cmp.Or(p.Scratch, g.Scratch, DefaultScratch))
+	if scratch != g.Scratch && scratch != DefaultScratch {
+		if err := checkNewDirectory("--scratch", scratch); err != nil {
+			return err
+		}
+	}
+	g.set("scratch", scalar(scratch))
+	p.directory(scratch, service.Account{UID: p.qemu.UID, GID: p.user.GID}, os.ModeSetgid|0o770, "scratch space")
+	p.sockets = append(p.sockets, filepath.Join(scratch, "*.sock"))
+	p.dropIn(g, "lets the gateway read and write the images of all VMs", "ProtectSystem=full", "ProtectHome=no",
+		"# Before systemd 252, ProtectClock denies access to block devices.", "ProtectClock=no")
+	return p.save(g)
+}
+
+func (p *planner) configureNode() error {
+	n := p.node
+	if n.exists && n.DiskPlaces == nil {
+		return api.Advise(fmt.Errorf("%w: gateways may choose any path for a standby disk on this node, so it is unsafe to give the node more rights", api.ErrConflict),
+			"list the directories and devices of its standby disks as disk_places in %s, and repeat the command", n.role.ConfigFile())
+	}
+	address := p.Address
+	if !n.exists {
+		n.set("listen", scalar(":"+nodePort))
+		if members, _ := certs.Members(n.certs()); len(members) == 0 { // otherwise it has joined a cluster
+			n.set("bootstrap", boolean(true))
+		}
+		if address = cmp.Or(address, ownAddress()); address == "" {
+			return api.Advise(fmt.Errorf("%w: this computer has no obvious address", api.ErrInvalid), "give the one at which the source hosts reach it with --address")
+		}
+	}
+	if address != "" {
+		n.set("advertise", scalar(withPort(address)))
+	}
+	if len(n.Hypervisors) == 0 {
+		n.set("hypervisors", mapping(p.Name, mapping("libvirt", scalar(virt.SystemURI))))
+	}
+	writable, err := p.standbyDirectories()
+	if err != nil {
+		return err
+	}
+	if n.ServeNBD == config.Off || n.ServeNBD == "unix:"+cloneSocket {
+		n.set("serve_nbd", scalar("unix:"+cloneSocket))
+		p.directory(filepath.Dir(cloneSocket), service.Account{UID: p.user.UID, GID: p.qemu.GID}, os.ModeSetgid|0o750, "the socket through which QEMU reads clones")
+		p.sockets, writable = append(p.sockets, cloneSocket), append(writable, filepath.Dir(cloneSocket))
+	}
+	var lines []string
+	for _, dir := range writable {
+		lines = append(lines, fmt.Sprintf("ReadWritePaths=%q", "-"+dir))
+	}
+	p.dropIn(n, "lets the node write standby disks", lines...)
+	return p.save(n)
+}
+
+// standbyDirectories adds the chosen directory to the node's disk_places, and returns all directories among them.
+func (p *planner) standbyDirectories() ([]string, error) {
+	places := slices.DeleteFunc(slices.Clone(p.node.DiskPlaces), func(place string) bool { return place == config.Off })
+	dirs, added := p.node.StandbyDirectories(), ""
+	if chosen := filepath.Clean(cmp.Or(p.Standby, DefaultStandby)); (p.Standby != "" || len(places) == 0) && !slices.Contains(dirs, chosen) {
+		if err := checkNewDirectory("--standby", chosen); err != nil {
+			return nil, err
+		}
+		dirs, added = append(dirs, chosen), chosen
+		p.node.set("disk_places", list(append(places, chosen)...))
+	}
+	for _, dir := range dirs {
+		// Any other directory is the administrator's. If it is missing, its file system may not be mounted.
+		if owner, _, err := ownerOf(dir); dir == added || dir == DefaultStandby || err == nil && owner == p.user {
+			p.directory(dir, p.user, 0o711, "standby disks")
+		}
+	}
+	return dirs, nil
+}

@@ -1,0 +1,76 @@
+package setup
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/setup/service"
+)
+
+func existing(t *testing.T, role service.Role, text string) *settings {
+	t.Helper()
+	s := &settings{Config: config.Default(), role: role, exists: true}
+	if err := s.parse([]byte(text)); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestExistingGatewayKeepsItsSettings(t *testing.T) {
+	for _, text := range []string{"", "# empty\n", "{}", "# mine\nrpo: 5m # agreed\n", "\uFEFFrpo: 5m\r\nscratch:\r\n"} {
+		p := &planner{gateway: existing(t, service.Gateway, text)}
+		rpo := p.gateway.RPO
+		if err := p.configureGateway(); err != nil {
+			t.Fatalf("%q: %v", text, err)
+		}
+		written, _ := p.gateway.encode()
+		g := existing(t, service.Gateway, string(written))
+		if g.NBD != config.Default().NBD || g.RPO != rpo || g.Scratch != DefaultScratch || strings.Contains(text, "mine") && !strings.HasPrefix(string(written), text) {
+			t.Errorf("%q has become %q", text, written)
+		}
+		if err := (&planner{gateway: g}).configureGateway(); err != nil || len(g.changed) > 0 {
+			t.Errorf("%q: a repetition changes %q: %v", text, g.changed, err)
+		}
+	}
+}
+
+func TestExistingNode(t *testing.T) {
+	p := &planner{Options: Options{Name: "p1", Standby: "/srv/weir-test-absent"}, node: existing(t, service.Provider, "listen: 10.2.0.2:8481")}
+	if err := p.configureNode(); err == nil {
+		t.Error("a node that accepts any path gets more rights")
+	}
+	p.node = existing(t, service.Provider, "disk_places: /dev/vg0\nserve_nbd: 127.0.0.1:10810\nhypervisors: {kvm1: {libvirt: 'qemu:///system'}}")
+	if err := p.configureNode(); err != nil || strings.Join(p.node.changed, ";") != "disk_places: [/dev/vg0, /srv/weir-test-absent]" {
+		t.Errorf("changes %q: %v", p.node.changed, err)
+	}
+}
+
+func TestBadOptions(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink("/etc", link); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{"/", "standby", "/var", "/var/lib/weir/disks", "/tmp/x", "/srv/a b", "/srv/%h", "/srv/*", link + "/new"} {
+		if checkNewDirectory("--standby", dir) == nil {
+			t.Errorf("the directory %s is accepted", dir)
+		}
+	}
+	for address, valid := range map[string]bool{"": true, "DR.example": true, "10.2.0.2:443": true, "fd00::2": true, "[fd00::2]:1": true,
+		"0.0.0.0": false, ":8481": false, "p1:0": false, "https://p1": false, "10.2.0.2/24": false} {
+		if err := checkAddress(address); (err == nil) != valid {
+			t.Errorf("address %q: %v", address, err)
+		}
+	}
+}
+
+func TestAppArmorRulesAreAppendedOnce(t *testing.T) {
+	const want = "/mine r,\n\"/absent/*.sock\" rw, # weir setup\n"
+	for _, before := range []string{"/mine r,", want} {
+		if after := withRules(before, []string{"/absent/*.sock"}); after != want {
+			t.Errorf("%q has become %q", before, after)
+		}
+	}
+}

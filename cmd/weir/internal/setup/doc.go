@@ -1,0 +1,2 @@
+// Package setup implements weir setup.
+package setup

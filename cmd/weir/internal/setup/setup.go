@@ -1,0 +1,132 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/appliance"
+	"github.com/weirstor/weir/appliance/doctor"
+	"github.com/weirstor/weir/appliance/setup"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
+)
+
+type options struct {
+	setup.Options
+	yes, dryRun bool
+}
+
+// Command returns weir setup.
+func Command() *cobra.Command {
+	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join}}
+	const common = "\n\nRun it as root, after installing the package. It lists its changes first, and asks if it runs at a terminal. It keeps your\n" +
+		"own settings, and can be repeated at any time."
+	standby := &cobra.Command{Use: "standby", Short: "Prepare this libvirt host to keep and start the copies of VMs", Args: cobra.NoArgs, RunE: o.standby,
+		Long:    "Starts a provider node, and a gateway for machines that have failed over. Prints the line to run on each source host." + common,
+		Example: "  weir setup standby\n  weir setup standby --address dr.example.com --standby /data/standby"}
+	standby.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which source hosts reach port 8481 of this host (default: its address on the default route)")
+	standby.Flags().StringVar(&o.Standby, "standby", "", "new or empty `DIR` for standby disks (default "+setup.DefaultStandby+")")
+	source := &cobra.Command{Use: "source [TOKEN]", Short: "Prepare this libvirt host for the protection of its VMs", Args: cobra.MaximumNArgs(1), RunE: o.source,
+		Long:    "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input." + common,
+		Example: "  weir setup source TOKEN\n  weir setup source --dry-run", ValidArgsFunction: cli.Complete(cli.FreeText)}
+	source.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which this host reaches the standby host (default: the address in the token)")
+
+	c := &cobra.Command{Use: "setup", Short: "Prepare a libvirt host at the standby site or the source site", Example: "  weir setup standby\n  weir setup source TOKEN"}
+	f := c.PersistentFlags()
+	f.StringVar(&o.Name, "name", "", "`NAME` of this host in the cluster (default: its host name)")
+	f.StringVar(&o.Scratch, "scratch", "", "new or empty `DIR` for the data that guests overwrite during a round (default "+setup.DefaultScratch+")")
+	f.BoolVar(&o.yes, "yes", false, "do not ask")
+	f.BoolVar(&o.dryRun, "dry-run", false, "only list the changes")
+	c.AddCommand(standby, source)
+	return c
+}
+
+func initCluster(dir, name string) error {
+	defer cli.ActAsOwner(dir)()
+	_, err := appliance.InitCluster(dir, name)
+	return err
+}
+
+func join(ctx context.Context, dir, token, name string, via []string) error {
+	defer cli.ActAsOwner(dir)()
+	_, _, err := appliance.Join(ctx, dir, token, name, via)
+	return err
+}
+
+func (o *options) standby(c *cobra.Command, _ []string) error {
+	changes, err := setup.Standby(c.Context(), o.Options)
+	if err != nil {
+		return err
+	}
+	if err := o.apply(c, changes); err != nil || o.dryRun {
+		return err
+	}
+	token, addresses, err := setup.SourceToken(c.Context())
+	if err != nil {
+		return err
+	}
+	return output.Print(c, false, nil, func(p *output.Printer) {
+		p.Line("This standby host is ready. Firewalls must let the source hosts connect to %s.", strings.Join(addresses, " and "))
+		p.Line("Run this line on each source host before %s, and keep it secret:", output.Time(token.Expires))
+		p.Line("  weir setup source %s", shell.Word(token.Token))
+	})
+}
+
+func (o *options) source(c *cobra.Command, args []string) (err error) {
+	var token string
+	if len(args) > 0 {
+		if token, err = cli.TokenArgument(c.InOrStdin(), args[0]); err != nil {
+			return err
+		}
+	}
+	changes, err := setup.Source(c.Context(), o.Options, token)
+	if err != nil {
+		return err
+	}
+	if err := o.apply(c, changes); err != nil || o.dryRun {
+		return err
+	}
+	return output.Print(c, false, nil, func(p *output.Printer) {
+		p.Line("This source host is ready. To protect its VMs, name the standby host's directory:")
+		p.Line("  weir protect vm --all --standby %s", shell.Word(setup.DefaultStandby))
+	})
+}
+
+// apply lists the changes, makes them, and checks the result.
+func (o *options) apply(c *cobra.Command, changes []setup.Change) error {
+	out := c.OutOrStdout()
+	if len(changes) == 0 {
+		fmt.Fprintln(out, "Nothing needs to be changed.")
+	} else {
+		fmt.Fprintln(out, "These changes are needed:")
+	}
+	for i, change := range changes {
+		fmt.Fprintf(out, "%3d. %s\n", i+1, change.Text)
+	}
+	if o.dryRun {
+		return nil
+	}
+	if len(changes) > 0 && !o.yes && !cli.Confirmed(c, "Make these changes?") {
+		return errors.New("nothing was changed")
+	}
+	defer syscall.Umask(syscall.Umask(0o022)) // QEMU must be able to enter new parent directories
+	for i, change := range changes {
+		if err := change.Apply(c.Context()); err != nil {
+			return fmt.Errorf("change %d has failed; repeat the command when you have removed the cause: %w", i+1, err)
+		}
+	}
+	problems := slices.DeleteFunc(doctor.ExamineServices(c.Context(), nil), func(f doctor.Finding) bool { return f.Level == doctor.OK || f.Level == doctor.Note })
+	err := output.Print(c, false, nil, func(p *output.Printer) { render.Findings(p, problems) })
+	if doctor.Worst(problems) == doctor.Error {
+		return errors.New("all changes were made, but the checks above have failed; remove their cause, and repeat the command")
+	}
+	return err
+}

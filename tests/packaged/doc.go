@@ -1,0 +1,6 @@
+// Package packaged tests the Debian package as users run it: under systemd, with the system's libvirt daemon, polkit, and a QEMU that
+// runs as its own user.
+//
+// Each host is a container with a fresh Debian 12, and can reach only the other host. AppArmor needs a kernel of its own, so one test
+// boots the same Debian in an emulated guest.
+package packaged
