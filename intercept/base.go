@@ -31,6 +31,8 @@ type base struct {
 
 	fileSyncs, leafSyncs syncLatch
 
+	leavesLost atomic.Bool // a leaf may be leaf.Bad, and there is no content to rebuild it from
+
 	// writing is held while blocks and their leaves are updated. A reader that finds a mismatch retries with it held.
 	writing sync.Mutex
 	partial *partialBlocks // guarded by writing; nil if every block matches its leaf
@@ -122,6 +124,9 @@ func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.Volume
 		} else if have < size {
 			return nil, &DamageError{Path: raw, Off: have, Err: fmt.Errorf("the file ends there, and the volume has %d bytes", size)}
 		}
+	}
+	if lost && dir.lacksContent() {
+		return b, b.replaceLostLeaves(dir)
 	}
 	if lost {
 		if err := b.rebuildLeaves(dir, baseState(s, number, id)); err != nil {

@@ -35,6 +35,7 @@ type baseWriter struct {
 	preparingRedo bool // prepareRedo is running
 	readFailures  int  // consecutive attempts that failed with a read error while the disk was online
 
+	leavesOnly   bool  // the content of the layer is not kept
 	work, done   int64 // total and completed bytes to save and write for the layer
 	pacer        writebackPacer
 	evictor      cacheEvictor
@@ -262,7 +263,7 @@ func (d *baseWriter) run(b *base, off, end, size int64, entries []extent.Entry) 
 	d.evictor.note(b, p, off)
 	p = p[:min(int64(len(p)), size-off)]
 	var err error
-	if zero {
+	if zero || d.leavesOnly {
 		err = b.file.Punch(off, int64(len(p)))
 	} else {
 		_, err = b.file.WriteAt(p, off)

@@ -32,6 +32,9 @@ type destager struct {
 	foreground bool
 	done       <-chan struct{}
 
+	working   sync.Mutex // held while the bases change, so that Group.SetLocalCopy takes effect between two layers
+	evictedAt ident.Seq  // the commit after which content was last evicted; guarded by working
+
 	overflowing bool
 	began       time.Time // when destaging of the current layer began
 	pace        hostLoad
@@ -94,6 +97,7 @@ func (d *destager) await() (l *layer, kept ident.Seq) {
 	for {
 		changed := d.stacks.next()
 		held := d.recycle()
+		d.evict()
 		overflow, urgent := d.overflow()
 		var again <-chan time.Time
 		if d.shouldYield() {
@@ -164,6 +168,9 @@ func (d *destager) recycle() (held bool) {
 // the content and leaves durable, updates the checkpoint, and drops the layer. It can be repeated after a failure or crash at
 // any step.
 func (d *destager) destage(l *layer, kept ident.Seq) error {
+	d.working.Lock()
+	defer d.working.Unlock()
+	d.writer.leavesOnly = d.writer.dir.mode() == HashesOnly && l.end <= d.ledger.committedEnd()
 	d.began = time.Now()
 	d.throttle.begin(d.logBytes(l), d.began)
 	defer func() { d.throttle.end(time.Now()) }()

@@ -58,6 +58,12 @@
 // Locks are taken in this order: catalog, sealer, a base's writing lock, merger or shadows, ledger, the log's own locks, stacks.
 // The groups of a gateway are independent of each other and share only a Pool.
 //
+// # Groups without a local copy
+//
+// The copy of a VM may keep only the leaves of committed blocks (localcopy.go). Every read is verified against a leaf, so a block
+// whose content was evicted fails with ErrNotKept, unless the VM's own disk still has it (leafread.go). A lost leaf is never
+// computed from the hole that eviction has left (lostleaves.go). staging.go bounds the unsent content.
+//
 // # Files in a group's directory
 //
 //	LOCK            keeps other processes out

@@ -29,6 +29,7 @@ type Epoch struct {
 	vols     []EpochVolume
 	pieces   map[uint32]*piece // first-sync pieces, by volume number
 	partial  bool              // it belongs to the first copy of a group with rounds
+	staged   bool              // it ends inside a later round
 	taken    time.Time
 }
 

@@ -40,6 +40,7 @@ type Group struct {
 	disk                *fair.User
 	meter               *rateMeter
 	fetcher             fetcher
+	wanted              *damageLog // the blocks that replication needs from the machine again
 
 	recordMax int64 // largest write that is logged as one record, in bytes
 	batchMax  int64 // largest batch in the log, in bytes

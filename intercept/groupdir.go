@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/weirstor/weir/intercept/checkpoint"
@@ -25,6 +26,7 @@ type groupDir struct {
 	reserveBytes int64     // disk space that volumes must leave free
 	lock         io.Closer // nil after unlock
 	damage       *damageLog
+	localCopy    atomic.Uint32 // the checkpoint's LocalCopy
 
 	freeing sync.RWMutex // read-locked once for each unlinked file that is being closed
 }

@@ -166,6 +166,11 @@ func (b *base) rebuildFromContent(dir *groupDir) {
 	_, name := baseNames(dir.path, b.id)
 	b.leaves.SetRebuilder(func(leaves []leaf.Leaf, first int64) error {
 		err := b.hashBlocks(leaves, first)
+		if dir.lacksContent() { // checked after the read, because content may have been evicted meanwhile
+			b.markLost(leaves)
+			dir.damage.repaired(name, leavesRefetched)
+			return nil
+		}
 		if err == nil {
 			dir.damage.repaired(name, rebuiltFromBase)
 		}

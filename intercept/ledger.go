@@ -26,6 +26,7 @@ type ledger struct {
 	sentEnd     atomic.Uint64 // end of the interval whose commit may have been sent; 0: none
 	committed   atomic.Uint64 // end of the last committed epoch; stacks.notify follows each change
 	replicating atomic.Bool   // sealed epochs wait for a commit; not durable
+	stalled     atomic.Bool   // see Group.Stalled; not durable
 }
 
 func newLedger(log *wal.Log, store *checkpoint.Store, state checkpoint.State, listFiles func(*checkpoint.State)) *ledger {

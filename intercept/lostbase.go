@@ -24,11 +24,11 @@ func NeedsAcceptLoss(err error) bool {
 // some of them, putting the file back may be possible and would lose nothing, so that needs acceptLoss.
 func (b *base) replaceLostContent(dir *groupDir, s *checkpoint.State, missing error, acceptLoss bool) (err error) {
 	raw, _ := baseNames(dir.path, b.id)
-	if b.leaves.Default() != leaf.DefaultZero { // the file may have been a link to an adopted image
+	if b.leaves.Default() != leaf.DefaultZero && !dir.lacksContent() { // the file may have been a link to an adopted image
 		return &DamageError{Path: raw, Err: missing}
 	}
 	unsent := s.Start.Seq-1 > s.Committed.End || slices.ContainsFunc(s.Maps, func(m checkpoint.Map) bool { return m.Volume == b.number })
-	if unsent && !acceptLoss {
+	if unsent && !acceptLoss && !dir.lacksContent() {
 		return &DamageError{Path: raw, Err: fmt.Errorf("%w; %w", missing, errUnsentLost)}
 	}
 	if b.file, err = dir.fs.Create(raw); err != nil {
@@ -36,6 +36,10 @@ func (b *base) replaceLostContent(dir *groupDir, s *checkpoint.State, missing er
 	}
 	if err := errors.Join(b.grow(b.size.Load()), dir.fs.SyncDir(dir.path)); err != nil {
 		return err
+	}
+	if dir.lacksContent() {
+		dir.damage.repaired(raw, "it was missing, and any unsent blocks are read from the machine again")
+		return nil
 	}
 	dir.damage.repaired(raw, "it was missing, and its blocks are fetched from the provider")
 	return b.suspectAll(dir.damage)

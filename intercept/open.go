@@ -41,7 +41,7 @@ func Create(dir string, opt Options) (*Group, error) {
 
 // newGroup returns a group with only the components that do not need the log.
 func newGroup(f *groupDir, opt Options) *Group {
-	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(f), meter: new(rateMeter), activity: newActivity(),
+	return &Group{opt: opt, dir: f, stacks: newStacks(), bases: newBases(f), meter: new(rateMeter), wanted: newDamageLog(opt.Logger), activity: newActivity(),
 		disk: opt.Pool.disk.Join(), done: make(chan struct{})}
 }
 
@@ -109,6 +109,7 @@ func (g *Group) open() error {
 	case err != nil:
 		return err
 	}
+	f.localCopy.Store(uint32(state.LocalCopy))
 	if store.FromBackup() {
 		f.damage.repaired(filepath.Join(f.path, checkpoint.FileName), "it was restored from "+checkpoint.BackupName+", and no data was lost")
 	}

@@ -142,6 +142,7 @@ func (o *outbox) record(p ident.Point, states map[ident.VolumeID]leaf.State) err
 	if err != nil {
 		return err
 	}
+	o.ledger.stalled.Store(false)
 	o.firstSyncs.advance(p.End)
 	o.shadows.prune()
 	o.stacks.notify()

@@ -101,7 +101,7 @@ func (v *Volume) repair(off, end int64) {
 			block := buf[:min(leaf.BlockSize, end-at)]
 			if err := v.read(block, at); err == nil && poison.Check(v.id, block, at) != nil {
 				v.group.dir.damage.suspect(v.number, at, leaf.BlockSize)
-			} else if err == nil {
+			} else if err == nil || errors.Is(err, ErrNotKept) {
 				v.group.dir.damage.clear(v.number, at, at+leaf.BlockSize)
 			} else if isDamage(err) {
 				v.group.dir.damage.suspect(v.number, at, leaf.BlockSize)
@@ -287,7 +287,7 @@ func (v *Volume) Scrub(step func(n, end int64) error) error {
 
 // occupiedFrom returns the start of the first block in [off, end) that may hold data or is allocated in the base, or end.
 func (v *Volume) occupiedFrom(off, end int64) int64 {
-	if off >= end {
+	if off >= end || v.group.dir.lacksContent() { // rounds check the leaves, and replication the unsent content
 		return end
 	}
 	allocated, err := v.base.file.NextData(off)

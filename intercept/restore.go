@@ -42,6 +42,7 @@ type Restoring struct {
 	images    map[ident.VolumeID]string // images to adopt unchanged; nil if the bases are filled
 	volumes   []restoringVolume
 	diverged  bool
+	localCopy LocalCopy
 }
 
 type restoringVolume struct {
@@ -144,6 +145,12 @@ func (r *Restoring) WriteAt(volume int, p []byte, off int64) error {
 	return r.store(volume, p, off, leavesOf(p))
 }
 
+// StoreLeaves stands in for WriteAt for the blocks from off on, and stores no content. The group then keeps HashesOnly.
+func (r *Restoring) StoreLeaves(volume int, off int64, leaves []leaf.Leaf) error {
+	r.localCopy = HashesOnly
+	return r.storeLeaves(volume, off, leaves)
+}
+
 // MarkLost stands in for WriteAt for the block at off, which has the leaf want but cannot be fetched. The block gets poison and keeps
 // its leaf. It is therefore damaged like any other: reads fail, and it is repaired if a good copy becomes reachable.
 func (r *Restoring) MarkLost(volume int, off int64, want leaf.Leaf) error {
@@ -158,10 +165,7 @@ func (r *Restoring) MarkLost(volume int, off int64, want leaf.Leaf) error {
 
 func (r *Restoring) store(volume int, p []byte, off int64, leaves []leaf.Leaf) error {
 	v := &r.volumes[volume]
-	was, err := r.Leaves(volume, off/leaf.BlockSize, len(leaves))
-	if err != nil {
-		return err
-	}
+	var err error
 	if leaf.IsZero(p) {
 		err = v.base.file.Punch(off, int64(len(p)))
 	} else {
@@ -169,6 +173,15 @@ func (r *Restoring) store(volume int, p []byte, off int64, leaves []leaf.Leaf) e
 	}
 	if err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
+	}
+	return r.storeLeaves(volume, off, leaves)
+}
+
+func (r *Restoring) storeLeaves(volume int, off int64, leaves []leaf.Leaf) error {
+	v := &r.volumes[volume]
+	was, err := r.Leaves(volume, off/leaf.BlockSize, len(leaves))
+	if err != nil {
+		return err
 	}
 	if err := v.base.leaves.Store(leaves, off/leaf.BlockSize); err != nil {
 		return err
@@ -204,7 +217,7 @@ func (r *Restoring) Diverge() { r.diverged = true }
 func (r *Restoring) createGroup() error {
 	s := checkpoint.State{
 		Group: r.origin.Point.Group, Timeline: ident.Timeline{UUID: ident.NewUUID()}, SegmentBytes: r.opt.SegmentBytes,
-		NextNumber: uint32(len(r.origin.Volumes)), Committed: r.origin.Point, States: make(map[ident.VolumeID]leaf.State),
+		NextNumber: uint32(len(r.origin.Volumes)), Committed: r.origin.Point, States: make(map[ident.VolumeID]leaf.State), LocalCopy: r.localCopy,
 	}
 	for i, v := range r.origin.Volumes {
 		s.Volumes = append(s.Volumes, checkpoint.Volume{Number: uint32(i), ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize})

@@ -25,7 +25,7 @@ var ErrRoundOpen = fmt.Errorf("the volumes hold part of a round: %w", ErrBusy)
 // recovered. Rounds that are waiting are merged like other epochs, but the newest is never merged with an open one.
 //
 // The first copy is the exception, because there is no earlier state to protect: it is sent while it arrives, in epochs whose
-// volumes are all Partial.
+// volumes are all Partial. For the other exception, see Group.StageRound.
 type Rounds struct {
 	PartialUpTo ident.Seq `json:"partial_up_to"` // epochs that end here or earlier belong to the first copy
 	Began       time.Time `json:"began"`         // a time before the moment of the first round
@@ -36,6 +36,7 @@ type roundEnds struct {
 	Rounds
 	on     bool
 	newest ident.Seq // end of the newest round whose seal is durable; 0 if no layer or shadow had one at the start
+	stage  ident.Seq // where StageRound lets an epoch end inside the open round; 0: nowhere
 }
 
 // partial reports whether an epoch that ends at end belongs to the first copy.
@@ -43,7 +44,7 @@ func (r *roundEnds) partial(end ident.Seq) bool { return r.on && end <= r.Partia
 
 // mayEnd reports whether an epoch may end at the seal with this name and position.
 func (r *roundEnds) mayEnd(name string, end ident.Seq) bool {
-	return !r.on || name != "" || r.partial(end)
+	return !r.on || name != "" || r.partial(end) || end == r.stage
 }
 
 // keepsEnd reports whether the state at the end of l must be preserved until it is committed.
@@ -86,7 +87,7 @@ func (g *Group) SetRounds(r Rounds, moment time.Time) {
 	if !g.ledger.inRounds() {
 		_ = g.ledger.update(func(s *checkpoint.State) { s.InRounds = true }) // an error fails the group, which then accepts no round
 	}
-	s := g.sealer
+	s, staged := g.sealer, g.Ledger().Staged()
 	s.Lock()
 	defer s.Unlock()
 	since, _ := g.log.Since()
@@ -109,7 +110,7 @@ func (g *Group) SetRounds(r Rounds, moment time.Time) {
 	for _, l := range g.stacks.current.Load().layers {
 		note(l.name, l.end, l.sealedAt)
 	}
-	s.roundOpen = since.Records > 0 || s.end != named && s.end != g.ledger.committedEnd() || ends.partial(s.end)
+	s.roundOpen = since.Records > 0 || s.end != named && (staged || s.end != g.ledger.committedEnd()) || ends.partial(s.end)
 	g.stacks.rounds = ends
 	g.stacks.notifyLocked()
 }
@@ -194,8 +195,13 @@ func (sh *shadows) namedAfterLocked(end ident.Seq) bool {
 		slices.ContainsFunc(sh.stacks.current.Load().layers, func(l *layer) bool { return l.complete.Load() && l.name != "" && l.end > end })
 }
 
-// labelRound hides the round mark of e, and marks e if it belongs to the first copy.
+// labelRound hides the round mark of e, and marks e if it belongs to the first copy or must be staged.
 func (o *outbox) labelRound(e *Epoch) {
+	if r := o.stacks.roundEnds(); r.on && e.name == "" && !r.partial(e.end) && o.shadows.dir.lacksContent() {
+		o.sealer.Lock()
+		e.staged, e.sealedAt = true, o.sealer.moment
+		o.sealer.Unlock()
+	}
 	if e.name == roundMark {
 		e.name = ""
 	}

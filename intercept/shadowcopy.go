@@ -162,9 +162,12 @@ func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) err
 	}
 	for i, w := range want {
 		block := p[i*leaf.BlockSize : (i+1)*leaf.BlockSize]
-		l := leaf.Of(block)
+		l, absent := leaf.Of(block), false
 		if !w.Matches(l) || slices.Contains(bad, i) {
 			switch off := (first + int64(i)) * leaf.BlockSize; {
+			case d.dir.lacksContent():
+				l = leafOrBad(w)
+				absent = true
 			case sv.from.repairFromPartner(off, len(block)) && sv.from.readBlocks(block, off) == nil && w.Matches(leaf.Of(block)):
 				l = leaf.Of(block)
 			case !sv.committed && !w.Bad() && d.content.postponeLoss(sv.from):
@@ -173,7 +176,7 @@ func (d *baseWriter) saveRun(sv *shadowCopy, first int64, want []leaf.Entry) err
 				l = leaf.Bad
 			}
 		}
-		if l == 0 { // the shadow's file is sparse, so zeroes need not be written
+		if l == 0 || absent { // the shadow's file is sparse, so zeroes need not be written
 			if err := write(i); err != nil {
 				return err
 			}

@@ -27,6 +27,9 @@ func (v *Volume) CheckState(ctx context.Context) error {
 	if _, partial := v.FirstSync(); partial {
 		return nil
 	}
+	if v.group.Ledger().Staged() {
+		return fmt.Errorf("volume %q: %w", v.name, ErrRoundOpen)
+	}
 	at, want, err := v.pinCommitted()
 	if at == nil {
 		return err
@@ -54,7 +57,7 @@ func (v *Volume) CheckState(ctx context.Context) error {
 			if !missing[i] && l != poisoned && !slices.ContainsFunc(suspects, func(r target.Range) bool { return r.Off <= off && off < r.End() }) {
 				continue
 			}
-			if err := at.ReadAt(buf, off); isDamage(err) { // replication has used the provider's copy too
+			if err := at.ReadAt(buf, off); IsUnavailable(err) { // replication has used the provider's copy too
 				clear(buf)
 				if ok, failed := v.group.fetcher.fetch(want.point, v.base, buf[:min(leaf.BlockSize, at.size-off)], off); !ok {
 					return fmt.Errorf("volume %q: %w", v.name, errors.Join(err, failed))

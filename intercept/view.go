@@ -1,8 +1,10 @@
 package intercept
 
 import (
+	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/weirstor/weir/intercept/extent"
 	"github.com/weirstor/weir/intercept/ident"
@@ -48,7 +50,7 @@ func (v *view) ReadAt(p []byte, off int64) error {
 	var err error
 	read := func(to int64) {
 		if at < to && err == nil {
-			err = v.pin.content.read(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.pastPoint)
+			err = v.pin.content.readOrRecover(v.pin.stack, v.base, p[at-off:to-off], at, &v.pin.pastPoint)
 		}
 	}
 	v.unsent.Within(off, off+n, func(from, to int64) bool {
@@ -126,6 +128,7 @@ type contentReader struct {
 	log     *wal.Log
 	stacks  *stacks
 	shadows *shadows
+	disks   atomic.Pointer[DiskReader]
 }
 
 // readScratch holds the reusable buffers for one read.
@@ -152,7 +155,9 @@ func (c *contentReader) read(st *stack, b *base, p []byte, off int64, at *pastPo
 		}
 	}
 	for _, s := range r.todo {
-		if err := b.read(p[s.Off-off:s.End()-off], s.Off, at); err != nil {
+		if err := b.read(p[s.Off-off:s.End()-off], s.Off, at); errors.Is(err, errLeaf) && c.shadows.dir.lacksContent() {
+			return ErrNotKept
+		} else if err != nil {
 			return err
 		}
 	}

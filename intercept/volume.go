@@ -103,7 +103,9 @@ func (v *Volume) Inspect(p []byte, off int64) error {
 	if err := v.check(off, int64(len(p))); err != nil || len(p) == 0 {
 		return err
 	}
-	err := v.read(p, off)
+	st := v.group.stacks.pin()
+	err := v.group.content.readOrRecover(st, v.base, p, off, nil)
+	v.group.stacks.unpin(st)
 	if err != nil && isDamage(err) {
 		v.repair(off, off+int64(len(p)))
 		err = v.read(p, off)

@@ -156,6 +156,7 @@ func (w *writer) log(v *Volume) error {
 	err := g.log.Write(b)
 	if err == nil {
 		insert(b.Context.(*layer), v.number, b.Records, w.tags)
+		v.noteSupplied(b.Records)
 	}
 	g.activity.note()
 	if most := g.log.Limit() / 4; b.Since.Bytes >= min(g.opt.EpochBytes, most) || b.Since.Records*g.opt.Pool.recordCost >= most {

@@ -132,6 +132,7 @@ func (e *estate) requests() map[string]any {
 		"Lending/PutBorrowed":   &rpc.PutBorrowedRequest{Group: group, Term: term},
 		"Points/Mend":           &rpc.MendRequest{Group: group, Volume: volume},
 		"Provider/Points":       &rpc.PointsRequest{Group: group},
+		"Signatures/SignBlocks": &rpc.SignBlocksRequest{Point: point, Volume: volume, Runs: []uint64{0, 1}, Size: 4096},
 		"Provider/ReadPoint":    &rpc.ReadPointRequest{Point: point, Volume: volume, Length: 16},
 		"Provider/PointExtents": &rpc.PointExtentsRequest{Point: point, Volume: volume},
 		"Provider/Leaves":       &rpc.LeavesRequest{Point: point, Volume: volume},
@@ -202,7 +203,7 @@ func TestOtherGatewayGetsNothing(t *testing.T) {
 func TestEveryChangeIsAudited(t *testing.T) {
 	e := newEstate(t)
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
-	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FetchPack Points ReadPoint PointExtents Leaves WaitPoint ExplainPoint Rule Machine Pins
+	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FetchPack Points ReadPoint SignBlocks PointExtents Leaves WaitPoint ExplainPoint Rule Machine Pins
 		CompareBlocks ReadBlocks ChangedBlocks Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans`)
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(silent, path.Base(method)) || rights.Methods[method].Audit == rights.WhenChanged {

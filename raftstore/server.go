@@ -110,6 +110,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	}{nil, s.sessions})
 	rpc.RegisterBlocksServer(n.server, blocksync.Server{Points: s.reads})
 	rpc.RegisterLendingServer(n.server, s.lending)
+	rpc.RegisterSignaturesServer(n.server, points.SignatureService{Reads: s.reads})
 	rpc.RegisterBulkServer(n.server, s.packs)
 	rpc.RegisterRightsServer(n.server, m.Rights)
 	n.wg.Go(func() {

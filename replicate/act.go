@@ -172,7 +172,7 @@ func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was cha
 	v.Created = was.Size == 0
 	v.Old = &PointView{ctx: ctx, content: s.opt.Content, point: s.overwriting.head, volume: v.ID, size: was.Size}
 	return inBackground(func() (err error) {
-		v.Extents, _, err = differences(ctx, s.opt.Content, s.overwriting.head, v, was.Size)
+		v.Extents, _, err = s.differences(ctx, s.opt.Content, s.overwriting.head, v, was.Size)
 		return err
 	})
 }

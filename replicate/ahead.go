@@ -18,11 +18,18 @@ func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 		!s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {
 		return nil
 	}
+	if !s.hasCopy() && !inFirstCopy(h.epoch) { // the provider can sign only the blocks of a committed point
+		return nil
+	}
 	e, err := s.opt.Group.NextAfter(ctx, h.epoch)
 	if err != nil {
 		return fmt.Errorf("next epoch: %w", err)
 	}
 	if e == nil {
+		return nil
+	}
+	if !s.hasCopy() && !inFirstCopy(e) {
+		s.opt.Group.Requeue(e)
 		return nil
 	}
 	s.ahead = &shipment{epoch: e}

@@ -120,11 +120,11 @@ func (v *PointView) Leaves() blockdiff.Source {
 // differences compares the leaves of v with those of the same volume at point p, where it has size bytes, and returns the
 // ranges that differ, and the state hash of the blocks that do not. Apart from the result, its memory use does not depend on
 // the size of the volume.
-func differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) (out []intercept.Extent, same leaf.State, err error) {
+func (s *Shipper) differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) (out []intercept.Extent, same leaf.State, err error) {
 	remote := &PointView{ctx, c, p, v.ID, size}
 	comparison := blockdiff.Comparison{
 		Point:       remote.Leaves(),
-		Other:       blockdiff.Hashed(v.New.ReadAt, v.Size, make([]byte, readBytesMax)),
+		Other:       s.leavesOf(v),
 		BatchBlocks: leavesAtOnce,
 		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
 			for i, l := range ours {

@@ -10,6 +10,7 @@
 //	Shipper       runs sessions (shipper.go, session.go) and takes each epoch to its commit (shipment.go, ahead.go)
 //	packager      turns an epoch into packs and a commit; keeps the encoder and the file-system maps
 //	fallbackView  reads from the provider's previous point where the gateway's copy is damaged
+//	partialOld    is the old content of a group without a local copy, whose large rounds are staged (staging.go)
 //	resyncPolicy  decides when to resend whole blocks, because no node can build on the previous point
 //	pacer         chooses the packaging effort during a burst of writes
 //	outbox        uploads the packs of one epoch

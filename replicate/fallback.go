@@ -62,13 +62,14 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 
 // narrow replaces the extents of a volume with the blocks that differ from previous. After a failure it leaves v unchanged. If the
 // list of changes was lost, that is still correct but sends everything.
-func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous *PointView) {
-	extents, _, err := differences(ctx, s.opt.Content, previous.point, v, previous.size)
+func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous *PointView) (ok bool) {
+	extents, _, err := s.differences(ctx, s.opt.Content, previous.point, v, previous.size)
 	if err != nil {
 		s.opt.Logger.Warn("a volume cannot be compared with the provider; all blocks that may have changed are sent", "group", s.opt.GroupName, "volume", v.Name, "reason", err)
-		return
+		return false
 	}
 	v.Extents, v.Old = extents, oldView{previous}
+	return true
 }
 
 func (v *fallbackView) ReadAt(p []byte, off int64) error {

@@ -3,6 +3,7 @@ package replicate
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
@@ -13,6 +14,7 @@ import (
 // Head describes the newest point of a group and the gateway that owns the group.
 type Head struct {
 	Point   ident.Point // zero: there is none
+	Time    time.Time   // of Point
 	Volumes []chain.VolumeState
 	Gateway ident.UUID // the owner; zero if the provider does not report it
 	Name    string     // the owner's name
@@ -43,7 +45,7 @@ func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 		if id, err := rpc.ToUUID(g.GetGroup()); err != nil || id != group.UUID {
 			continue
 		}
-		h := Head{Name: g.GetGatewayName()}
+		h := Head{Name: g.GetGatewayName(), Time: time.Unix(0, g.GetHeadTime())}
 		if len(g.GetGateway()) > 0 {
 			if h.Gateway, err = rpc.ToUUID(g.GetGateway()); err != nil {
 				return h, fmt.Errorf("gateway of group %s: %w", group, err)

@@ -253,6 +253,11 @@ func (s *IncrementalRestore) dataFrom(i int, off, end int64) int64 {
 // copyRun writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
 // otherwise from the provider. A run of zeroes needs no read.
 func (s *IncrementalRestore) copyRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
+	if s.opt.HashesOnly && want[0] != 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.into.StoreLeaves(i, off, want)
+	}
 	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
 	fetched, near := 0, 0
 	if want[0] != 0 {

@@ -13,7 +13,7 @@ import (
 )
 
 // indexer maintains the encoder's index of earlier content across restarts. It saves the index to a file and loads it for
-// the first epoch (indexfile.go). Unless that file was current, it also scans the volumes. The scan starts after the first
+// the first epoch (indexfile.go). It also scans the parts of the volumes that the file lacks. The scan starts after the first
 // commit, so a group without writes is never scanned.
 //
 // Only one indexer in the process reads at a time, on a low-priority thread. After each read it pauses for indexPause
@@ -85,6 +85,7 @@ func (l *indexer) run(ctx context.Context) {
 			pause := l.saveIfChanged(ctx)
 			due, earliest = nil, time.Now().Add(pause)
 		case <-l.memory.drop:
+			l.saveIfChanged(ctx)
 			l.encoderLock.Lock()
 			l.unlock()
 		}
@@ -94,7 +95,8 @@ func (l *indexer) run(ctx context.Context) {
 // indexAll indexes all volume content that the encoder has not seen yet. It stops early if ctx ends or the index is evicted.
 func (l *indexer) indexAll(ctx context.Context) {
 	began, known := time.Now(), int64(0)
-	for {
+	saveAt := began.Add(savePause)
+	for l.group.LocalCopy() == intercept.FullCopy { // otherwise content is indexed only as it is sent
 		l.encoderLock.Lock()
 		s := l.encoder.Scan(l.volumes(), math.MaxInt64)
 		l.encoderLock.Unlock()
@@ -107,6 +109,9 @@ func (l *indexer) indexAll(ctx context.Context) {
 		l.encoderLock.Lock()
 		if known += l.encoder.AddScan(s); l.unlock() {
 			return
+		}
+		if time.Now().After(saveAt) { // a scan can take days
+			saveAt = time.Now().Add(l.saveIfChanged(ctx))
 		}
 	}
 	if known > 0 {

@@ -94,7 +94,8 @@ func (l *indexer) write(file io.Writer, w *codec.IndexWriter, pause func(worked 
 		l.encoderLock.Lock()
 		began := time.Now()
 		buf, more, err = w.Next(buf)
-		if l.unlock(); err != nil {
+		l.encoderLock.Unlock()
+		if err != nil {
 			return err
 		}
 		if more && len(buf) < saveWrite {

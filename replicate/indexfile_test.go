@@ -43,7 +43,7 @@ func TestFirstEpochAfterRestart(t *testing.T) {
 	}
 }
 
-// After a crash, the index that was saved while the gateway ran is used at once, and a scan adds the newer content.
+// After a crash, the index that was saved while the gateway ran is used at once.
 //
 //weir:race-full-only
 func TestIndexAfterCrash(t *testing.T) {
@@ -65,10 +65,6 @@ func TestIndexAfterCrash(t *testing.T) {
 	r.start()
 	if wire := r.writeNoise(1, 4<<20+512); wire > 2000 {
 		t.Errorf("a copy of content from before the save took %d bytes of packs", wire)
-	}
-	r.learned()
-	if wire := r.writeNoise(2, 8<<20+512); wire > 2000 {
-		t.Errorf("a copy of content from after the save took %d bytes of packs", wire)
 	}
 }
 

@@ -29,7 +29,7 @@ type outbox struct {
 func newOutbox(ctx context.Context, to Provider, group ident.GroupID, term uint64, dedup *epochDedup, s *share) *outbox {
 	o, m := &outbox{share: s, dedup: dedup}, s.stages
 	o.puts, o.ctx = errgroup.WithContext(ctx)
-	o.puts.SetLimit(putsInFlight)
+	o.puts.SetLimit(s.pool.puts)
 	o.send = func(ctx context.Context, p pack.Pack, on DedupChallenge) error {
 		return timed(ctx, m, func(ctx context.Context) error {
 			if o.resuming {

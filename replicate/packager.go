@@ -23,8 +23,9 @@ type packager struct {
 	learn     func(ident.VolumeID, *classify.Map)        // passes a new map to the write path's tagger
 	calibrate func(*codec.Encoder, []codec.VolumeChange) // passes the results of an epoch to the taggers
 	settings  *liveSettings
-	dedup     *epochDedup // for the current epoch; nil: no deduplication
-	resync    bool        // the epoch becomes a resync commit
+	dedup     *epochDedup         // for the current epoch; nil: no deduplication
+	resync    bool                // the epoch becomes a resync commit
+	amend     func(*chain.Commit) // completes the commit; may be nil
 
 	encodings map[ident.VolumeID]codec.EncodingCounts // statistics of the last packaged epoch
 	scrambled map[ident.VolumeID]uint64               // bytes, also for the last epoch
@@ -41,6 +42,9 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 	changes := make([]codec.VolumeChange, len(volumes))
 	for i, v := range volumes {
 		changes[i] = p.change(v, states[v.ID])
+		if _, partial := v.Old.(codec.Partial); partial {
+			traced = nil // a trace compares encodings that need all old content
+		}
 		if p.dedup != nil {
 			changes[i].Stored = p.dedup.forVolume(&changes[i])
 		}
@@ -53,11 +57,8 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 		return nil, fmt.Errorf("packaging the epoch that ends at %d: %w", e.End(), err)
 	}
 	p.calibrate(p.encoder, changes)
-	c := &chain.Commit{
-		Group: group, Timeline: timeline, Previous: previous,
-		First: e.First(), End: e.End(), Time: e.SealedAt().UnixNano(), Name: e.Name(),
-		Packs: sum.Packs,
-	}
+	c := newCommit(e, group, timeline, previous)
+	c.Packs = sum.Packs
 	if p.resync {
 		c.MarkResync()
 	}
@@ -70,7 +71,15 @@ func (p *packager) pack(ctx context.Context, e *intercept.Epoch, volumes []inter
 			State: sum.Volumes[i].State, Counts: sum.Volumes[i].Counts, Partial: v.Partial,
 		})
 	}
+	if p.amend != nil {
+		p.amend(c)
+	}
 	return c, nil
+}
+
+// newCommit returns the commit of e without packs and volumes.
+func newCommit(e *intercept.Epoch, group ident.GroupID, timeline ident.Timeline, previous ident.Point) *chain.Commit {
+	return &chain.Commit{Group: group, Timeline: timeline, Previous: previous, First: e.First(), End: e.End(), Time: e.SealedAt().UnixNano(), Name: e.Name()}
 }
 
 // encode encodes one epoch, and records its cost in traced unless traced is nil.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/fair"
+	"github.com/weirstor/weir/replicate/pack"
 )
 
 // PoolOptions size a Pool.
@@ -18,6 +19,7 @@ type PoolOptions struct {
 const (
 	poolBytesMin  = 4 * codec.PieceMemory
 	weightDefault = 100
+	putsMin       = 4
 
 	checksPerSecond = 10              // rate of idle-session checks over all groups, unless checkEveryMax requires more
 	checkEveryMax   = 9 * time.Second // a node pings a connection after 10 s of silence, which costs about as much as a check
@@ -31,6 +33,7 @@ type Pool struct {
 	link    *fair.Queue // one slot is one pack in flight
 	sockets fair.Link   // orders the bytes of those packs
 	width   int         // maximum number of concurrent pieces of one group
+	puts    int         // maximum number of packs in flight, for one group as for all
 	indexes *indexBudget
 	running atomic.Int64 // number of running shippers
 
@@ -46,13 +49,21 @@ func NewPool(opt PoolOptions) *Pool {
 	// One group can keep all workers busy while one of its pieces waits for the link, and still leave the memory for one
 	// piece to the other groups. While bulk data holds all buffers, important work gets one piece beyond the budget.
 	pieces := min(Workers()+2, int(memory/4*3/codec.PieceMemory))
+	puts := putsInFlight(Workers(), memory)
 	return &Pool{
 		buffers: fair.NewQueue(pieces, 4*Workers(), 1),
 		workers: fair.NewQueue(Workers(), 1, 1),
-		link:    fair.NewQueue(putsInFlight, putsInFlight, putsInFlight),
+		link:    fair.NewQueue(puts, putsMin, putsMin),
+		puts:    puts,
 		width:   pieces - 1,
 		indexes: newIndexBudget(memory-int64(pieces)*codec.PieceMemory, time.Now),
 	}
+}
+
+// putsInFlight returns the number of packs that may wait for their acknowledgement. It grows with the rate at which the workers can
+// produce them, as far as a quarter of the memory holds them.
+func putsInFlight(workers int, memory int64) int {
+	return max(putsMin, min(2*workers, int(memory/4/pack.MaxBytes)))
 }
 
 // nextCheck returns the time until the next check of an idle session. All groups check at the same time, because waking

@@ -33,6 +33,9 @@ type RestoreOptions struct {
 	// returns false if it cannot. A block from Near is used only if its hash matches the point's leaf.
 	Near func(v ident.VolumeID, p []byte, off int64) bool
 
+	// HashesOnly restores no content, and makes the group keep intercept.HashesOnly. It must then be protected as the copy of a VM.
+	HashesOnly bool
+
 	// Changes is optional. It lists the differences between points, so that an IncrementalRestore compares only those ranges.
 	Changes Changes
 
@@ -83,8 +86,10 @@ func Restore(ctx context.Context, opt RestoreOptions) (Filled, error) {
 	s := NewIncrementalRestore(opt)
 	defer s.Close()
 	s.skipDamage = true
-	if err := opt.CheckSpaceForHead(ctx); err != nil {
-		return Filled{}, err
+	if !opt.HashesOnly {
+		if err := opt.CheckSpaceForHead(ctx); err != nil {
+			return Filled{}, err
+		}
 	}
 	return s.Finish(ctx, ident.UUID{})
 }

@@ -108,7 +108,7 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 		v := &volumes[i]
 		v.Compare = false // the comparison with base replaces that with the previous point, which cannot be read
 		err := inBackground(func() (err error) {
-			v.Extents, states[v.ID], err = differences(ctx, readableContent{s.resync.provider}, base, v, sizes[v.ID])
+			v.Extents, states[v.ID], err = s.differences(ctx, readableContent{s.resync.provider}, base, v, sizes[v.ID])
 			return err
 		})
 		if err != nil {

@@ -42,6 +42,7 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 		return 0, fmt.Errorf("opening a session: %w", err)
 	}
 	s.format, s.dedup.off, s.resync.number = session.FormatMax, false, 0
+	s.headVolumes = session.Volumes
 	before := s.term
 	if err := s.adopt(session); err != nil {
 		return 0, err

@@ -24,6 +24,7 @@ import (
 // shipment is already packing (ahead.go), but it goes no further until it becomes the current one.
 type shipment struct {
 	epoch   *intercept.Epoch
+	volumes []intercept.EpochVolume // as they were last packaged
 	effort  effort
 	packing *packing
 	commit  *chain.Commit
@@ -102,22 +103,10 @@ func (s *Shipper) drop() {
 // prepare starts packaging the current epoch, unless that has already begun, and waits until its packs are uploaded.
 func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	h := s.current
-	switch ledger, stuck := s.opt.Group.Ledger(), s.resync.due(); {
-	case h.packing != nil:
-	case s.overwriting != nil:
-		if err := s.packOverwrite(ctx, term); err != nil {
+	if h.packing == nil {
+		if err := s.startPacking(ctx, term); err != nil {
 			return err
 		}
-	case stuck != nil:
-		if err := s.packResync(ctx, term, stuck, ledger.Committed); err != nil {
-			return err
-		}
-	case s.resync.oldLost:
-		if err := s.packWhole(ctx, term, ledger.Committed, ledger.States); err != nil {
-			return err
-		}
-	default:
-		s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
 	}
 	if err := s.lookAhead(ctx, term); err != nil {
 		return err
@@ -127,9 +116,28 @@ func (s *Shipper) prepare(ctx context.Context, term uint64) error {
 	h.packing = nil
 	if s.enter(stages.Log); err != nil {
 		s.resync.oldLost = s.resync.oldLost || errors.Is(err, errOldLost)
-		return err
+		return s.wantMissing(err)
 	}
 	h.commit, h.point, h.inline, h.sent = p.commit, p.commit.Point(), inline, false
+	return nil
+}
+
+// startPacking chooses how the current epoch relates to the provider's newest point, and starts packaging it.
+func (s *Shipper) startPacking(ctx context.Context, term uint64) error {
+	h, ledger := s.current, s.opt.Group.Ledger()
+	switch stuck := s.resync.due(); {
+	case h.epoch.Staged():
+		return s.packStaged(ctx, term, ledger)
+	case s.overwriting != nil:
+		return s.packOverwrite(ctx, term)
+	case stuck != nil:
+		return s.packResync(ctx, term, stuck, ledger.Committed)
+	case ledger.Staged():
+		return s.packPublished(ctx, term, ledger)
+	case s.resync.oldLost:
+		return s.packWhole(ctx, term, ledger.Committed, ledger.States)
+	}
+	s.pack(ctx, h, s.packager, term, h.epoch.Volumes(), ledger.Committed, ledger.States)
 	return nil
 }
 
@@ -145,7 +153,12 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.bulk)
 	ctx, cancel := context.WithCancel(ctx)
 	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share), cancel: cancel, done: make(chan struct{})}
-	volumes = s.withFallbacks(k.out.ctx, volumes, previous)
+	if s.hasCopy() {
+		volumes = s.withFallbacks(k.out.ctx, volumes, previous)
+	} else if !p.resync {
+		volumes = s.withPartialOld(k.out.ctx, volumes, previous)
+	}
+	h.volumes = volumes
 	k.out.resuming, h.packing, h.accept = s.resuming, k, p.encoder.Accept
 	s.stages.Enter(stages.Packaging)
 	s.stages.Begin(hostBytes(h.epoch), h.epoch.ExpectedBytes(), s.opt.Carried)
@@ -155,7 +168,10 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	}
 	go func() {
 		defer close(k.done)
-		k.commit, k.err = p.pack(k.out.ctx, h.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
+		k.err = s.learnOld(volumes)
+		if k.err == nil {
+			k.commit, k.err = p.pack(k.out.ctx, h.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
+		}
 		h.encodings, h.scrambled = p.encodings, p.scrambled
 		s.dedup.record(p.dedup)
 		s.stages.Enter(stages.Sending)
@@ -235,6 +251,7 @@ func (s *Shipper) committed(number uint64) error {
 		s.resynced(h.commit, number)
 	}
 	h.epoch.Release()
+	s.headVolumes = h.commit.Volumes
 	s.overwriting, s.resuming, s.returned = nil, false, false
 	err := s.advanceShipment()
 	s.indexer.committed()

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/classify/engine"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/stages"
@@ -77,7 +78,8 @@ type Shipper struct {
 	// current is the epoch being shipped; it outlives a broken session. Owned by Run, as are act and over.
 	// Invariant: while current is not nil, Run holds indexer.encoderLock.
 	current     *shipment
-	ahead       *shipment // the shipment after current; dropped when the session ends; nil: none
+	ahead       *shipment           // the shipment after current; dropped when the session ends; nil: none
+	headVolumes []chain.VolumeState // at the provider's newest point
 	act         Act
 	term        uint64           // term of the last session
 	format      uint32           // newest pack format that the session's provider can decode
@@ -97,7 +99,6 @@ const (
 	reconnectDelayMin = 100 * time.Millisecond
 	reconnectDelayMax = 5 * time.Second
 	checkEveryDefault = 5 * time.Second
-	putsInFlight      = 4         // packs of at most 8 MiB each
 	inlineBytesMax    = 256 << 10 // an epoch's only pack is sent with the commit if it is at most this size
 )
 
@@ -343,11 +344,15 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 			s.begin(e)
 		}
 		if s.current.commit == nil {
-			if err := s.prepare(ctx, term); err != nil {
-				return err
-			}
+			err = s.prepare(ctx, term)
 		}
-		if err := s.commit(ctx, term); err != nil {
+		if err == nil {
+			err = s.commit(ctx, term)
+		}
+		if errors.Is(err, errNeedsRound) {
+			err = s.awaitRound(ctx, term, err)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,20 @@ import (
 // Version of the format. Version 1 has no State.Tables and no State.Maps.
 const Version = 2
 
+// VersionWithoutCopy replaces Version in the slots of a group whose bases lack content. The layout is the same. It keeps out the releases
+// that would rebuild lost leaves from the holes.
+const VersionWithoutCopy = 3
+
+// LocalCopy says which content the bases of a group hold.
+type LocalCopy uint8
+
+// The values of LocalCopy.
+const (
+	FullCopy   LocalCopy = iota // all content
+	HashesOnly                  // only the content that is not committed yet
+	Refilling                   // any part of the content; nothing is evicted
+)
+
 // Limits on the contents of a checkpoint.
 const (
 	VolumesMax   = 256 // the volume tables must fit in a slot: docs/format-write-log.md, 4.2
@@ -60,7 +74,8 @@ type State struct {
 	NextShadow uint32   // ID of the next shadow
 	Shadows    []Shadow // sorted by End; none ends before Committed
 
-	InRounds bool // the volumes are consistent only at the end of a round; stored in the header of the slot
+	InRounds  bool      // the volumes are consistent only at the end of a round; stored in the header of the slot
+	LocalCopy LocalCopy // stored there too
 
 	// Tables and Maps list the files that must exist, and identify their content.
 	Tables []Table

@@ -28,6 +28,7 @@ const (
 	offGeneration = 16
 	offLength     = 24
 	offInRounds   = 32
+	offLocalCopy  = 33
 )
 
 // Store is an open checkpoint file and its backup. Only NoteSynced is safe for concurrent use.
@@ -221,11 +222,11 @@ func DecodeSlot(b []byte) (State, error) {
 		return State{}, fmt.Errorf("%w: checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
 	version := le.Uint32(b[offVersion:])
-	if version > Version {
-		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, Version)
+	if version > VersionWithoutCopy {
+		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, VersionWithoutCopy)
 	}
 	s, err := decode(b[HeaderBytes:], version)
-	s.InRounds = b[offInRounds] != 0
+	s.InRounds, s.LocalCopy = b[offInRounds] != 0, LocalCopy(b[offLocalCopy])
 	if err == nil && s.Generation != le.Uint64(b[offGeneration:]) {
 		err = fmt.Errorf("%w: generation %d, header says otherwise", ErrCorrupt, s.Generation)
 	}
@@ -266,6 +267,10 @@ func (st *Store) writeSlot(s *State) ([]byte, error) {
 	le.PutUint64(b[offLength:], uint64(len(content)))
 	if s.InRounds {
 		b[offInRounds] = 1
+	}
+	if s.LocalCopy != FullCopy {
+		le.PutUint32(b[offVersion:], VersionWithoutCopy)
+		b[offLocalCopy] = byte(s.LocalCopy)
 	}
 	le.PutUint32(b[offCRC:], slotCRC(b))
 	st.reserve(len(b))

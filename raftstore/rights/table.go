@@ -75,6 +75,8 @@ var Methods = map[string]Method{
 	"Witness/Vote":         {everybody, votesForItself, WhenChanged},
 	"Points/Mend":          {everybody, owns(theGroup), AtAnyNode},
 
+	"Signatures/SignBlocks": {everybody, hasOwned(thePoint), Never},
+
 	"Provider/ChangeMachine": {everybody, mayChangeMachine, WhenChanged},
 	"Provider/ChangeHost":    {everybody, mayChangeHost, WhenChanged},
 

@@ -1,6 +1,7 @@
 package blockdiff
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -111,6 +112,14 @@ func Hashed(read func(p []byte, off int64) error, size int64, buf []byte) Source
 			}
 		}
 		return out[:count], nil
+	}
+}
+
+// Stored returns the Source for a function that fills a slice with the leaves from block first on.
+func Stored(fill func(dst []leaf.Leaf, first int64) error) Source {
+	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		out := make([]leaf.Leaf, count)
+		return out, cmp.Or(fill(out, first), ctx.Err())
 	}
 }
 

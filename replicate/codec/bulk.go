@@ -156,7 +156,7 @@ func (j *job) writeBulk(i int, w *window, from, to int) {
 	encoding, every := EncodedLiteral, fastLearned
 	if raw > (b-a)/2 {
 		encoding, every = EncodedRaw, rawLearned
-		s.Scrambled += scrambled(w.old[a:b])
+		s.Scrambled += scrambledIn(c, w, a, b)
 	}
 	off := w.off + int64(a)
 	j.learn(c.Volume, off, w.new[a:b], every)

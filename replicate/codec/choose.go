@@ -151,6 +151,9 @@ func (j *job) leaveStream(w *window) {
 // look reads the old and the new content of w and compares them, block by block.
 func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 	j.blocks = j.blocks[:0]
+	if old, ok := c.Old.(Partial); ok {
+		return j.lookPartial(c, old, w, meta)
+	}
 	for at := 0; at < len(w.new); at += lookBytes {
 		end := min(at+lookBytes, len(w.new))
 		if err := readView(c.Old, w.old[at:end], c.Volume, w.off+int64(at)); err != nil {
@@ -345,7 +348,7 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 	s := &j.summary.Volumes[i]
 	s.Counts[class].Chunks++
 	if encoding == EncodedRaw {
-		s.Scrambled += scrambled(w.old[a:b])
+		s.Scrambled += scrambledIn(c, w, a, b)
 	}
 	n := &s.Encodings[class][encoding]
 	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)

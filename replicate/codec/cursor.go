@@ -35,34 +35,38 @@ func (c *cursor) setResultsOrigin(from origin, r *results, base int64) {
 // addr is the source address of offset p in the window.
 func (c *cursor) addr(p int) int64 { return c.base + int64(p) + c.from.disp }
 
-// ahead returns content that starts at addr. The result is empty only if addr is outside the usable range.
+// ahead returns content that starts at addr. The result is empty only if addr is unknown or outside the usable range.
 func (c *cursor) ahead(addr int64) ([]byte, error) {
 	if addr < c.floor || addr >= c.limit {
 		return nil, nil
 	}
 	if addr < c.lo || addr >= c.lo+int64(c.n) {
-		if err := c.load(blockFloor(addr)); err != nil {
+		if err := c.load(blockFloor(addr), addr); err != nil || c.n == 0 {
 			return nil, err
 		}
 	}
 	return c.buf[addr-c.lo : c.n], nil
 }
 
-// before returns content that ends at addr. The result is empty only if the byte before addr is outside the usable range.
+// before returns content that ends at addr. The result is empty only if the byte before addr is unknown or outside the usable range.
 func (c *cursor) before(addr int64) ([]byte, error) {
 	if addr <= c.floor || addr > c.limit {
 		return nil, nil
 	}
 	if addr <= c.lo || addr > c.lo+int64(c.n) {
-		if err := c.load(max(0, blockCeil(addr)-cursorBytes)); err != nil {
+		if err := c.load(max(0, blockCeil(addr)-cursorBytes), addr-1); err != nil || c.n == 0 {
 			return nil, err
 		}
 	}
 	return c.buf[max(0, c.floor-c.lo) : addr-c.lo], nil
 }
 
-func (c *cursor) load(lo int64) error {
+// load fills the buffer from lo on. It leaves it empty if the byte at addr is unknown.
+func (c *cursor) load(lo, addr int64) error {
 	c.n = 0
+	if v, ok := c.view.(Partial); ok {
+		return c.loadKnown(v, lo, addr)
+	}
 	if err := c.view.ReadAt(c.buf[:], lo); err != nil {
 		return err
 	}

@@ -30,8 +30,8 @@ func (e *Encoder) WantsIndex() bool { return e.index == nil && e.opt.IndexBytes 
 // sizes are used. After an error the Encoder is unchanged. For any input, memory stays within the limit of the index, plus
 // one record.
 //
-// If the file was saved at the given recovery point, the index is current and Scan continues where it was. Otherwise the
-// entries are used as they are, and Scan starts from the beginning to add the missing ones.
+// Scan continues where it was. Unless the file is current, which means saved at the given recovery point, the index lacks the newest
+// content. That costs less than reading all volumes again.
 func (e *Encoder) LoadIndex(file io.Reader, volumes []VolumeChange, point ident.Point) (current bool, err error) {
 	limit, total := e.indexLimit(volumes)
 	r := indexReader{file: file}
@@ -51,11 +51,8 @@ func (e *Encoder) LoadIndex(file io.Reader, volumes []VolumeChange, point ident.
 	if err := r.locations(x); err != nil {
 		return false, err
 	}
-	if current = saved == point.Digest; !current {
-		clear(x.scanned)
-	}
 	e.index = x
-	return current, nil
+	return saved == point.Digest, nil
 }
 
 // indexReader parses an index file.

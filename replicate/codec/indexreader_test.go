@@ -87,7 +87,7 @@ func TestIndexFile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if scans := loaded.Scan(volumes, 1) != nil; current != (point == savedAt) || scans == current {
+		if scans := loaded.Scan(volumes, 1) != nil; current != (point == savedAt) || scans {
 			t.Errorf("at point %d: current is %v, a scan is needed: %v", point.End, current, scans)
 		}
 		if !reflect.DeepEqual(loaded.index.table, e.index.table) || !reflect.DeepEqual(loaded.index.first, e.index.first) {

@@ -67,7 +67,7 @@ func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	c := m.trial
 	c.setOrigin(origin{number, 0}, view, w.off)
 	old, err := c.ahead(off)
-	if err != nil {
+	if err != nil || len(old) < m.index.sub {
 		return match{}
 	}
 	h, at := peak(old[:m.index.sub])

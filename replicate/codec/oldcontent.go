@@ -30,6 +30,10 @@ func (d *decoder) replaced(p []byte, off int64, needed bool) ([]leaf.Leaf, error
 		}
 	}
 	view := d.view(d.volume)
+	if v, ok := view.(Partial); ok { // the encoder is verifying its own frame, so d.listed is filled
+		clear(p)
+		return d.listed, readKnown(v, p, off, d.listed)
+	}
 	stored, isStored := view.(StoredView)
 	var err error
 	switch {

@@ -121,6 +121,9 @@ func (r *rowFinder) loadAround(w *window, m match) {
 }
 
 func (r *rowFinder) load(p oldPage) {
+	if v, ok := r.view(p.volume).(Partial); ok && v.Known(p.off/blockSize)&v.Known(p.off/blockSize+1) != AllGrains {
+		return
+	}
 	slot := r.loaded % rowPages
 	b := r.content[slot*rowPage:][:rowPage]
 	if r.credit -= rowPage / rowStep; r.view(p.volume).ReadAt(b, p.off) != nil {

@@ -1,0 +1,105 @@
+package codec
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math/bits"
+
+	"github.com/weirstor/weir/intercept/leaf"
+)
+
+const (
+	// GrainBytes is the unit in which the content of a Partial is known.
+	GrainBytes = 256
+	// BlockGrains is the number of grains in a leaf block.
+	BlockGrains = blockSize / GrainBytes
+	// AllGrains is the result of Partial.Known for a block that is known entirely.
+	AllGrains = 1<<BlockGrains - 1
+)
+
+// Partial is old content of which the Encoder knows the leaves, but only some bytes. ReadAt fails for a range with unknown bytes. Bytes
+// that were known must stay readable until Encode returns. The packs are decoded against the whole old content, as usual.
+type Partial interface {
+	View
+	// Leaves fills dst with the leaves of the blocks from first on, which the epoch has written.
+	Leaves(dst []leaf.Leaf, first int64) error
+	// Known has a bit for each known grain of a block, the lowest bit for the first grain.
+	Known(block int64) uint16
+	// Compressible returns the result of the function Compressible for a block that the epoch has written.
+	Compressible(block int64) bool
+}
+
+// readKnown fills the known parts of the whole blocks at off, whose leaves are given, and leaves the rest of p unchanged.
+func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
+	for i, l := range leaves {
+		block, at := p[i*blockSize:][:blockSize], off+int64(i)*blockSize
+		if l == 0 {
+			clear(block)
+			continue
+		}
+		for known := v.Known(at / blockSize); known != 0; {
+			a := bits.TrailingZeros16(known)
+			b := a + bits.TrailingZeros16(^(known >> a))
+			if err := v.ReadAt(block[a*GrainBytes:b*GrainBytes], at+int64(a)*GrainBytes); err != nil {
+				return err
+			}
+			known = known >> b << b
+		}
+	}
+	return nil
+}
+
+// lookPartial is look for a Partial. It takes an unknown old byte for the complement of the new one, so that it never matches.
+func (j *job) lookPartial(c *VolumeChange, v Partial, w *window, meta bool) error {
+	before := make([]leaf.Leaf, len(w.new)/blockSize)
+	if err := cmp.Or(readView(c.New, w.new, c.Volume, w.off), v.Leaves(before, w.off/blockSize)); err != nil {
+		return err
+	}
+	for i, l := range before {
+		old, new := w.old[i*blockSize:][:blockSize], w.new[i*blockSize:][:blockSize]
+		switch {
+		case l == 0:
+			clear(old)
+		case l == leaf.Of(new):
+			copy(old, new)
+		case leaf.IsZero(new):
+			complement(old, new)
+		default:
+			complement(old, new)
+			if err := readKnown(v, old, w.off+int64(i)*blockSize, before[i:i+1]); err != nil {
+				return err
+			}
+		}
+		b := look(old, new, meta)
+		if b.unchanged && b.after != l { // a false match of a signature
+			complement(old, new)
+			b = look(old, new, meta)
+		}
+		b.before = l
+		j.blocks = append(j.blocks, b)
+	}
+	return nil
+}
+
+func complement(dst, src []byte) {
+	for at := 0; at < len(src); at += 8 {
+		binary.LittleEndian.PutUint64(dst[at:], ^load64(src, at))
+	}
+}
+
+// loadKnown loads the run of known bytes around addr, as far as it lies in the two blocks at lo.
+func (c *cursor) loadKnown(v Partial, lo, addr int64) error {
+	known := uint32(v.Known(lo/blockSize)) | uint32(v.Known(lo/blockSize+1))<<BlockGrains
+	grain := int(addr-lo) / GrainBytes
+	end := grain + bits.TrailingZeros32(^(known >> grain))
+	if end == grain {
+		return nil
+	}
+	start := bits.Len32(^known & (1<<grain - 1))
+	lo, n := lo+int64(start)*GrainBytes, (end-start)*GrainBytes
+	if err := v.ReadAt(c.buf[:n], lo); err != nil {
+		return err
+	}
+	c.lo, c.n = lo, n
+	return nil
+}

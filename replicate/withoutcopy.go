@@ -1,0 +1,221 @@
+package replicate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/replicate/signature"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// searchBlocks is the number of written blocks within which moved grains are found.
+const searchBlocks = 1 << 15
+
+// hasCopy reports whether the gateway has all content of the group.
+func (s *Shipper) hasCopy() bool { return s.opt.Group.LocalCopy() == intercept.FullCopy }
+
+func inFirstCopy(e *intercept.Epoch) bool {
+	return slices.ContainsFunc(e.Volumes(), func(v intercept.EpochVolume) bool { return v.Partial })
+}
+
+// leavesOf returns the source of the new leaves of v. With a local copy they are computed, so that the content is checked too.
+func (s *Shipper) leavesOf(v *intercept.EpochVolume) blockdiff.Source {
+	if stored, ok := v.New.(intercept.LeafView); ok && !s.hasCopy() {
+		return blockdiff.Stored(stored.Leaves)
+	}
+	return blockdiff.Hashed(v.New.ReadAt, v.Size, make([]byte, readBytesMax))
+}
+
+// withPartialOld is withFallbacks for a group without a local copy.
+func (s *Shipper) withPartialOld(ctx context.Context, volumes []intercept.EpochVolume, previous ident.Point) []intercept.EpochVolume {
+	volumes = slices.Clone(volumes)
+	for i := range volumes {
+		v := &volumes[i]
+		local, ok := v.Old.(intercept.LeafView)
+		if !ok {
+			continue // the caller has chosen the old content
+		}
+		remote := &PointView{ctx, s.opt.Content, previous, v.ID, v.OldSize}
+		if (v.Compare || s.comparisonDue(v.ID, previous)) && s.narrow(ctx, v, remote) {
+			local = nil
+		}
+		v.Old = newPartialOld(remote, local, v.New)
+	}
+	return volumes
+}
+
+// blocksOf returns the blocks below size that the extents touch. It includes discarded ones only if zeroes is set.
+func blocksOf(extents []intercept.Extent, size int64, zeroes bool) (blocks []int64) {
+	var next int64
+	for _, x := range extents {
+		if x.Zero && !zeroes {
+			continue
+		}
+		for next = max(next, x.Off/leaf.BlockSize); next < blockdiff.Blocks(min(x.Off+x.Len, size)); next++ {
+			blocks = append(blocks, next)
+		}
+	}
+	return blocks
+}
+
+// eachRun calls visit for the runs of consecutive blocks, of at most readBytesMax.
+func eachRun(blocks []int64, visit func(first int64, n int) error) error {
+	for len(blocks) > 0 {
+		n := 1
+		for n < min(len(blocks), readBytesMax/leaf.BlockSize) && blocks[n] == blocks[0]+int64(n) {
+			n++
+		}
+		if err := visit(blocks[0], n); err != nil {
+			return err
+		}
+		blocks = blocks[n:]
+	}
+	return nil
+}
+
+// learnOld fills the partialOld views among volumes with the provider's hashes.
+func (s *Shipper) learnOld(volumes []intercept.EpochVolume) error {
+	for _, v := range volumes {
+		o, ok := v.Old.(*partialOld)
+		if !ok {
+			continue
+		}
+		if err := s.fetchLeaves(o, v.Extents); err != nil {
+			return err
+		}
+		sign := !v.Partial // the previous point of a first copy may not be committed yet
+		for written := range slices.Chunk(blocksOf(v.Extents, v.Size, false), searchBlocks) {
+			blocks, err := o.markOverwritten(written, !v.Partial)
+			if err != nil {
+				return err
+			}
+			if !sign || len(blocks) == 0 {
+				continue
+			}
+			signatures, err := s.blockHashes(o.remote, blocks, false)
+			if sign = err == nil; !sign {
+				s.opt.Logger.Warn("the provider has sent no signatures, so changed blocks are sent whole", "group", s.opt.GroupName, "reason", err)
+			} else if err := inBackground(func() error { return o.locateGrains(blocks, signatures, written) }); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// fetchLeaves fetches the old leaves of the written blocks, unless the gateway has them.
+func (s *Shipper) fetchLeaves(o *partialOld, extents []intercept.Extent) error {
+	if o.local != nil {
+		return nil
+	}
+	blocks := blocksOf(extents, o.remote.size, true)
+	hashes, err := s.blockHashes(o.remote, blocks, true)
+	for i, l := range blockdiff.Decode(hashes) {
+		if l != 0 {
+			o.leaves[blocks[i]] = l
+		}
+	}
+	return err
+}
+
+// markOverwritten marks the written blocks that held data as unknown, and returns them. With suspect they count as compressible until
+// a signature says otherwise, so that a failure cannot silence the ransomware alert.
+func (o *partialOld) markOverwritten(written []int64, suspect bool) (blocks []int64, err error) {
+	err = eachRun(written, func(first int64, n int) error {
+		leaves := make([]leaf.Leaf, n)
+		err := o.Leaves(leaves, first)
+		for i, l := range leaves {
+			if block := first + int64(i); l != 0 {
+				blocks, o.overwritten[block] = append(blocks, block), nil
+				o.compressible[block] = o.compressible[block] || suspect
+			}
+		}
+		return err
+	})
+	return blocks, err
+}
+
+// locateGrains finds the old grains of blocks in the new content: at their own address, or anywhere in the written blocks.
+func (o *partialOld) locateGrains(blocks []int64, signatures []byte, written []int64) error {
+	seed, buf := signature.Seed(rpc.FromPoint(o.remote.point)), make([]byte, min(readBytesMax, len(written)*leaf.BlockSize))
+	offsets := make([]grainOffsets, len(blocks))
+	var moved []uint64
+	var results []*int64
+	for i, block := range blocks {
+		if err := o.new.ReadAt(buf[:leaf.BlockSize], block*leaf.BlockSize); err != nil {
+			return err
+		}
+		old, new := (*signature.Signature)(signatures[i*signature.Bytes:]), signature.Of(buf, seed)
+		o.overwritten[block], o.compressible[block] = &offsets[i], old.Compressible()
+		for g := range codec.BlockGrains {
+			offsets[i][g] = block*leaf.BlockSize + int64(g)*codec.GrainBytes
+			if old.Grain(g) != new.Grain(g) {
+				moved, results = append(moved, old.Grain(g)), append(results, &offsets[i][g])
+			}
+		}
+	}
+	finder := signature.NewFinder(moved, seed)
+	err := eachRun(written, func(first int64, n int) error {
+		err := cmp.Or(o.remote.ctx.Err(), o.new.ReadAt(buf[:n*leaf.BlockSize], first*leaf.BlockSize))
+		finder.Search(buf[:n*leaf.BlockSize], first*leaf.BlockSize)
+		return err
+	})
+	for i, grain := range moved {
+		*results[i] = finder.Offset(grain)
+	}
+	return err
+}
+
+// errNeedsRound means that the current epoch can be sent only together with a later round.
+var errNeedsRound = errors.New("replication waits for the machine's next round")
+
+// wantMissing returns errNeedsRound if packaging has failed with err for lack of new content, and asks for that content. Otherwise it
+// returns err.
+func (s *Shipper) wantMissing(err error) error {
+	if s.hasCopy() || !intercept.IsUnavailable(err) {
+		return err
+	}
+	for i, v := range s.current.volumes {
+		if s.opt.Group.Want(s.current.epoch, i, v.Extents) {
+			err = fmt.Errorf("%w, which reads blocks of volume %s again", errNeedsRound, v.Name)
+		}
+	}
+	return err
+}
+
+// roundPoll is the time between two checks for the end of a round.
+const roundPoll = 250 * time.Millisecond
+
+// awaitRound returns the current epoch to the write path, and waits until rounds have supplied all wanted blocks. The epoch is known not to
+// be committed.
+func (s *Shipper) awaitRound(ctx context.Context, term uint64, reason error) error {
+	group := s.opt.Group
+	firstCopy := inFirstCopy(s.current.epoch)
+	s.opt.Logger.Warn("the gateway lacks data that the provider needs", "group", s.opt.GroupName, "reason", reason)
+	s.dropAhead()
+	s.current.sent = false
+	s.drop()
+	group.Stall()
+	s.setState(Following, reason)
+	defer s.setState(Following, nil)
+	for polls := 1; ; polls++ {
+		err := cmp.Or(backoff.Sleep(ctx, roundPoll), group.Err())
+		if err == nil && polls%int(checkEveryDefault/roundPoll) == 0 {
+			err = s.opt.Provider.CheckSession(ctx, group.ID(), term, ident.Point{})
+		}
+		wanted := slices.ContainsFunc(group.Volumes(), func(v *intercept.Volume) bool { return len(v.Wanted(1)) > 0 })
+		if err != nil || !wanted && (firstCopy || !group.RoundOpen()) {
+			return err
+		}
+	}
+}
