@@ -69,7 +69,11 @@ func (s *System) volumeObstacles() (found []error) {
 			found = append(found, obstacle{"group " + entry.Name + " is being restored onto disks outside the data directory",
 				"wait until the restore has ended, and then move its volumes to another group with --copy-image"})
 		}
-		if entry.Current().Group != nil {
+		if g := entry.Current().Group; g != nil {
+			if g.Path.LocalCopy() != intercept.FullCopy {
+				found = append(found, obstacle{"machine " + entry.Name + " has no complete local copy, which a pair needs",
+					"repeat its command weir protect vm with --local-copy full, and wait until weir protect show reports the full copy"})
+			}
 			continue
 		}
 		for _, v := range record.Volumes {

@@ -49,6 +49,8 @@ type Protection struct {
 	Point    *Point  `json:"point,omitempty" doc:"the newest recovery point; absent until the provider has the first copy"`
 	PointAge float64 `json:"point_age_seconds,omitempty" doc:"time since the moment that the newest recovery point shows; for a machine that is shut off, since its disks were last found unchanged"`
 
+	LocalCopy string `json:"local_copy,omitempty" enum:"full,none,refilling" doc:"whether the gateway keeps the content of the disks, or only hashes"`
+
 	Started  time.Time `json:"started"`
 	Reported time.Time `json:"reported,omitzero" doc:"the protector's latest report since the gateway started"`
 
@@ -122,6 +124,9 @@ type ProtectionStart struct {
 
 	CompareEvery float64 `json:"compare_every_seconds,omitempty" doc:"period within which every block is compared with the machine; absent: unchanged, at first 7 days"`
 	Allocated    int64   `json:"allocated_bytes,omitempty" doc:"data on the machine's disks, if known; a first copy that does not fit is refused"`
+
+	LocalCopy string `json:"local_copy,omitempty" enum:"auto,full,none" doc:"for a VM; auto chooses for a new protection; absent: unchanged, at first full"`
+	DiskBytes int64  `json:"disk_bytes,omitempty" doc:"total size of the machine's disks, by which auto chooses"`
 }
 
 // ProtectionSettings are the settings of a protected machine.

@@ -31,6 +31,8 @@ type Round struct {
 	Disks []RoundDisk `json:"disks" doc:"in the order of the request"`
 
 	Checks []RoundCheck `json:"checks,omitempty" doc:"one for each disk, in the same order"`
+
+	MaySkip bool `json:"may_skip,omitempty" doc:"if no disk has changed, the round may be sealed as skipped"`
 }
 
 // RoundCheck says what a round must read of one disk besides its changes. All ranges consist of whole chunks.
@@ -93,6 +95,7 @@ type RoundSeal struct {
 	Checked *RoundChecked      `json:"checked,omitempty" doc:"absent: nothing was checked"`
 	ShutOff bool               `json:"shut_off,omitempty" doc:"the machine is off"`
 	Doubt   string             `json:"doubt,omitempty" doc:"why the machine may have newer data elsewhere; the round then serves no snapshot and no cutover"`
+	Skipped bool               `json:"skipped,omitempty" doc:"change tracking shows that no disk has changed, so nothing was read, and each disk keeps its since"`
 }
 
 // RoundAbort is the request to end a round without a recovery point.

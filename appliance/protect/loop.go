@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -158,7 +160,20 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 	case orders.Quiesce:
 		return nil, time.Now().Add(idleWait)
 	}
-	return round, cmp.Or(s.retryAt, s.began.Add(interval(orders)))
+	return round, cmp.Or(s.retryAt, nextRound(l.Machine, s.began, interval(orders)))
+}
+
+// nextRound returns when the round after the one that began then is due. Each machine has its own phase within the interval, so that
+// machines which start together drift apart. Rounds reach it by beginning up to a quarter of the interval early, and never late.
+func nextRound(machine string, began time.Time, every time.Duration) time.Time {
+	if began.IsZero() || every <= 0 {
+		return began
+	}
+	late := (uint64(began.UnixNano()) + xxh3.HashString(machine)/2) % uint64(every)
+	if late > uint64(every-every/64) { // the timer and the wall clock differ slightly
+		late = 0
+	}
+	return began.Add(every - min(time.Duration(late), every/4))
 }
 
 // failureText returns the text of err with its advice, which the text of an error from the same process lacks.
@@ -214,7 +229,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	r := NewRound(l.Target, l.Machine, begun)
 	r.Last = orders.Quiesce
 	l.setRound(r, cancel)
-	result, err := l.Source.Copy(copying, r)
+	result, err := l.copy(copying, r)
 	difference := r.difference.Load()
 	if difference != nil && err == nil {
 		err = &DifferenceError{*difference}
@@ -224,7 +239,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	if err == nil {
 		var last api.ProtectorReport
 		r.progress(&last)
-		seal := api.RoundSeal{Application: result.Application, Compare: last.Compare, Machine: result.Definition}
+		seal := api.RoundSeal{Application: result.Application, Compare: last.Compare, Machine: result.Definition, Skipped: result.Skipped}
 		if r.hasChecks {
 			seal.Checked, seal.ShutOff, seal.Doubt = r.checked(), result.ShutOff, result.Doubt
 		}

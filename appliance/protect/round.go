@@ -16,6 +16,9 @@ type Round struct {
 	Disks []*Disk // in the order of Machine.Disks
 	Last  bool    // it is the last round of a cutover, and a Quiescer has been quiesced
 
+	MaySkip bool // see Result.Skipped
+	Backlog Backlog
+
 	hasChecks   bool                                // the gateway knows checks
 	difference  atomic.Pointer[api.RoundDifference] // found by a check
 	done, total atomic.Int64
@@ -40,7 +43,7 @@ type Disk struct {
 
 // NewRound returns the Round for the reply of t.BeginRound.
 func NewRound(t Target, machine string, begun api.Round) *Round {
-	r := &Round{ID: begun.ID, hasChecks: len(begun.Checks) > 0}
+	r := &Round{ID: begun.ID, MaySkip: begun.MaySkip, Backlog: unbounded{}, hasChecks: len(begun.Checks) > 0}
 	for _, d := range begun.Disks {
 		r.Disks = append(r.Disks, &Disk{RoundDisk: d, round: r, target: t, name: api.RoundDiskName{Machine: machine, Round: r.ID, Disk: d.Name}})
 	}

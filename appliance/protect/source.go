@@ -57,6 +57,7 @@ type Result struct {
 	Moment      time.Time // that the disks show, by this process's clock
 	Application bool      // the file systems were frozen, or the machine was stopped
 	ShutOff     bool      // the machine is off
+	Skipped     bool      // no disk has changed, so nothing was read, and each Since stays; only if Round.MaySkip
 	Doubt       string    // why the machine may have newer data elsewhere, and what to do about it
 
 	Definition *api.MachineDefinition // at Moment; nil if it is unknown. Its volumes are named by api.MachineVolume.

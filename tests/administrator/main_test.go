@@ -20,6 +20,7 @@ import (
 var (
 	count       = flag.Int("operations", 0, "number of operations; by default each one once, or a few with -short")
 	only        = flag.String("only", "", "regular expression for the names of the operations to apply")
+	localCopy   = flag.String("local-copy", "", "full or none; by default the mode changes at random")
 	unprotected = flag.Bool("unprotected", false, "leave Weir out, to check the test itself")
 	root        = flag.String("root", "", "absolute path of an unpacked distribution whose libvirt and QEMU are used")
 )

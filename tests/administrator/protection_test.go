@@ -79,6 +79,7 @@ func (w *world) protectVM(args ...string) {
 // protectAll starts the protection of a new VM.
 func (w *world) protectAll() {
 	if *unprotected {
+		w.protect()
 		return
 	}
 	w.protectVM("--all", "--every", "1h")
@@ -89,6 +90,7 @@ func (w *world) protectAll() {
 }
 
 func (w *world) protect() {
+	mode := cmp.Or(*localCopy, []string{api.LocalCopyFull, api.LocalCopyNone}[w.rand.IntN(2)])
 	if *unprotected {
 		return
 	}
@@ -97,7 +99,7 @@ func (w *world) protect() {
 		args[len(args)-1] = "500ms"
 	}
 	if !w.old {
-		args = append(args, "--exclude", excluded.name)
+		args = append(args, "--exclude", excluded.name, "--local-copy", mode)
 	}
 	w.protectVM(args...)
 }

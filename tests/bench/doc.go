@@ -35,6 +35,8 @@
 //	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
+//	local-copy  the bytes sent and kept for a VM without a local copy, against one with it (needs root)
+//	idle-vm     the processor time and the writes of an idle VM (needs root)
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
 package main

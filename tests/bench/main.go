@@ -60,7 +60,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, local-copy, idle-vm")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -128,6 +128,10 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = inNetwork(ctx, o, job, measurePair)
 		case "pair-resync":
 			table, err = inNetwork(ctx, o, job, measurePairResync)
+		case "local-copy":
+			table, err = measureLocalCopy(ctx, o)
+		case "idle-vm":
+			table, err = measureIdleVM(ctx, o)
 		case "truth":
 			table, err = measureTruth(ctx)
 		default:

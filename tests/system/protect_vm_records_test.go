@@ -148,7 +148,7 @@ func TestVMRecordsDamageSweep(t *testing.T) {
 			}
 		}
 	}
-	p.protect("web", "--every", "500ms")
+	p.protect("web", "--every", "500ms", "--compare-every", "1s") // so that every round needs a backup
 	first, cases := p.awaitRound().End, 0
 	for _, path := range slices.Sorted(maps.Keys(older)) {
 		for _, damage := range []string{"flip", "truncate", "delete", "older"} {

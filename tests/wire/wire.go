@@ -33,6 +33,9 @@ func New(root, dir string) (*Workload, error) { return open(root, dir, "steps.sh
 // Night is New for the night workload.
 func Night(root, dir string) (*Workload, error) { return open(root, dir, "night.sh") }
 
+// Steady is like New for rounds of updates to two databases.
+func Steady(root, dir string) (*Workload, error) { return open(root, dir, "steady.sh") }
+
 func open(root, dir, name string) (*Workload, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

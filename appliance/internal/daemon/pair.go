@@ -44,6 +44,8 @@ var (
 		"copy it into a new volume instead, with: weir volume import VOLUME FILE"}
 	RestoreOntoDisks = Unmirrored{"a pair cannot restore a group onto existing disks, because only the data directory is mirrored",
 		"restore it without --disk, or at a single gateway"}
+	NoLocalCopy = Unmirrored{"a pair must keep a local copy of each VM, because only one of its gateways can read the VM's disks",
+		"protect the VM with --local-copy full, or at a single gateway"}
 	ClonePlaces = Unmirrored{"a pair cannot keep a clone in a file or device of its own, because only the data directory is mirrored",
 		"create the clone without --place, or at a provider node"}
 )

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +12,14 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/shell"
 )
 
 const (
-	lostMax    = 1024 // ranges of a disk that one round reads again
-	suspectMax = 32   // beyond this, the oldest spans of suspect points are joined
+	lostMax    = 1024    // ranges of a disk that one round reads again
+	wantedMax  = 1 << 20 // likewise, of the ranges that replication waits for
+	suspectMax = 32      // beyond this, the oldest spans of suspect points are joined
 
 	// differenceAlert is how long a difference raises an alert, unless a verification succeeds earlier.
 	differenceAlert = 7 * 24 * time.Hour
@@ -48,13 +51,15 @@ func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 	return out
 }
 
-// lostChunks returns the runs of chunks in which v is known to be unreadable.
+// lostChunks returns the runs of chunks in which v is known to be unreadable, or replication needs content again.
 func lostChunks(v *intercept.Volume) (out []api.Range) {
 	list, _ := v.Unreadable(lostMax)
+	list = append(list, v.Wanted(wantedMax)...)
+	slices.SortFunc(list, func(a, b target.Range) int { return cmp.Compare(a.Off, b.Off) })
 	for _, r := range list {
 		off, end := r.Off-r.Off%protect.ChunkBytes, min(alignChunk(r.End()), v.Size())
 		if last := len(out) - 1; last >= 0 && out[last].Off+out[last].Len >= off {
-			off, out = out[last].Off, out[:last]
+			off, end, out = out[last].Off, max(end, out[last].Off+out[last].Len), out[:last]
 		}
 		out = append(out, api.Range{Off: off, Len: end - off})
 	}

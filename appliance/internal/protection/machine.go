@@ -37,6 +37,9 @@ type machine struct {
 	stored  atomic.Pointer[record]      // nil for an ordinary group; replaced, never modified
 	checks  atomic.Pointer[checkRecord] // replaced while changing is locked, and never modified
 
+	storedAt time.Time    // when the record was last written; guarded by storing
+	expected atomic.Int64 // size of the disks when the protection started, if that was in this process
+
 	// Guarded by changing:
 	checksStored bool      // checks is on stable storage
 	definition   string    // of the latest round, as JSON
@@ -138,6 +141,9 @@ func (m *machine) Stop() error {
 	}
 	m.closeRound("the group is being closed")
 	m.sys.SetRoundInterval(0)
+	if r := m.stored.Load(); r.Last != nil && len(r.Disks) > 0 && r.Disks[0].Since != r.Last.ID {
+		_ = m.change(func(*record) {}) // only the time of a skipped round is at stake
+	}
 	return m.notePromotionLocked()
 }
 
@@ -162,10 +168,29 @@ func (m *machine) change(fn func(*record)) error {
 		return fmt.Errorf("storing the protection of machine %s: %w", m.name, err)
 	}
 	m.stored.Store(&r)
+	m.storedAt = time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.notifyLocked()
 	return nil
+}
+
+// skippedStoreEvery is how often the record is written while all rounds are skipped. Until the first round after a restart, the recovery point
+// may appear that much older than it is.
+const skippedStoreEvery = 10 * time.Minute
+
+// noteSkipped records a skipped round. It writes the record only if the round has made a point, or that is due.
+func (m *machine) noteSkipped(sealed *api.SealedRound, committed time.Time) error {
+	m.storing.Lock()
+	r := *m.stored.Load()
+	due := r.Last.End != sealed.End || time.Since(m.storedAt) >= skippedStoreEvery
+	r.Last, r.Moment = sealed, committed
+	m.stored.Store(&r)
+	m.storing.Unlock()
+	if !due {
+		return nil
+	}
+	return m.change(func(*record) {})
 }
 
 func (m *machine) notifyLocked() {
@@ -212,7 +237,7 @@ func (m *machine) watch() {
 		}
 		m.changing.Lock()
 		m.expireLocked()
-		err := errors.Join(m.notePromotionLocked(), m.sealIfEmptyLocked())
+		err := errors.Join(m.notePromotionLocked(), m.sealIfEmptyLocked(), m.finishRefillLocked())
 		m.changing.Unlock()
 		if err != nil {
 			m.log.Debug("the protection could not be updated; retrying", "machine", m.name, "error", err)
@@ -261,12 +286,16 @@ func (m *machine) start(ctx context.Context, groups volumeNames, in api.Protecti
 	defer end()
 	now, was := m.sys.Now().UTC(), m.stored.Load()
 	if was != nil {
+		if err := m.setLocalCopyLocked(in); err != nil {
+			return err
+		}
 		return m.restartLocked(was, in, now)
 	}
 	defer groups.BeginChange()()
 	if err := m.checkReusable(in.Reuse); err != nil {
 		return err
 	}
+	m.expected.Store(in.DiskBytes)
 	r := &record{Version: recordVersion, ProtectionSettings: in.ProtectionSettings, Started: now, Rounds: intercept.Rounds{Began: now}}
 	if len(m.path.Volumes()) == 0 && m.path.LastSeq() == m.path.Ledger().Committed.End { // no earlier state waits for its commit
 		r.Rounds.PartialUpTo = intercept.FirstRound
@@ -284,7 +313,7 @@ func (m *machine) start(ctx context.Context, groups volumeNames, in api.Protecti
 	m.activate(r)
 	m.startWorkers()
 	m.sys.Event("info", "machine.started", "protection of machine "+m.name+" has started")
-	return m.changeChecksLocked(func(c *checkRecord) { c.Period = in.CompareEvery })
+	return errors.Join(m.setLocalCopyLocked(in), m.changeChecksLocked(func(c *checkRecord) { c.Period = in.CompareEvery }))
 }
 
 func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Time) error {

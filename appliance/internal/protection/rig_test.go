@@ -62,6 +62,10 @@ func (s *fakeSystem) CheckNameFree(string, *group.Home) error   { return s.resul
 func (s *fakeSystem) ReplicationOff() bool                        { return false }
 func (s *fakeSystem) Predecessors(*intercept.Volume) []ident.UUID { return nil }
 
+func (s *fakeSystem) BeginWithoutCopy() (func(), error) {
+	return func() {}, s.result("BeginWithoutCopy")
+}
+
 func (s *fakeSystem) InheritAccess(context.Context, ident.UUID, string) error { return nil }
 
 func (s *fakeSystem) CommittedVolume(_ context.Context, v *intercept.Volume) (pointVolume, error) {

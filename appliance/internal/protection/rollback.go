@@ -170,5 +170,8 @@ func (m *machine) restoreSealed(ctx context.Context, v *intercept.Volume) error 
 			}
 			return nil
 		}}
+	if m.path.LocalCopy() != intercept.FullCopy {
+		c.Other = blockdiff.Stored(v.Leaves)
+	}
 	return c.Run(ctx, 0, v.Size())
 }

@@ -19,7 +19,9 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -32,9 +34,11 @@ type round struct {
 	plan    api.Round                    // as the protector received it
 	volumes map[string]*intercept.Volume // by disk
 	serves  []*request
+	stalled bool // replication was waiting for a round when this one began
 
 	firstChange sync.Once // opens the round in the write path
 	written     atomic.Int64
+	unsent      atomic.Int64          // without a local copy: bytes that the gateway may hold for the machine
 	failed      atomic.Pointer[error] // a write failed, so the round cannot be sealed
 	renewed     time.Time             // guarded by machine.mu
 	damaged     map[chunkName]bool    // the chunks that a check found damaged in the copy; guarded by machine.mu while the round is open
@@ -68,6 +72,7 @@ func (m *machine) begin(ctx context.Context, groups volumeNames, in api.RoundBeg
 	if in.Lease < 0 || in.Lease > leaseMax.Seconds() {
 		return api.Round{}, api.At("lease_seconds", fmt.Errorf("%w: a lease may last up to %s", api.ErrInvalid, leaseMax))
 	}
+	m.restoreLeaves(ctx)
 	ctx, cancel := context.WithTimeout(ctx, beginPatience)
 	defer cancel()
 	for {
@@ -95,7 +100,7 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 	held, changed := m.holds > 0, m.changed
 	m.contact = time.Now()
 	m.mu.Unlock()
-	if held {
+	if held && !m.path.Stalled() { // the holder may be waiting for a commit
 		return api.Round{}, changed, fmt.Errorf("%w: no round can begin while group %s is being verified or cut over", api.ErrUnavailable, m.name)
 	}
 	m.dropRound()
@@ -125,12 +130,19 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 		}
 		r.volumes[d.Name], out.Disks = v, append(out.Disks, m.stored.Load().plan(d, v))
 	}
+	r.stalled = m.path.Stalled()
+	r.unsent.Store(m.unsentBytes())
+	out.MaySkip = !m.path.RoundOpen() && m.stored.Load().Last != nil
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.serves, r.renewed = m.servedByLocked(in.Request), time.Now()
 	for _, d := range out.Disks {
-		out.Checks = append(out.Checks, m.planCheck(r, d))
+		check := m.planCheck(r, d)
+		out.Checks = append(out.Checks, check)
+		out.MaySkip = out.MaySkip && d.Since != "" && check.Range.Len == 0 && len(check.Lost) == 0
 	}
+	dropped := func(d diskRecord) bool { return !d.Removed && !hasDisk(in.Disks, d.Name) }
+	out.MaySkip = out.MaySkip && len(r.serves) == 0 && !slices.ContainsFunc(m.stored.Load().Disks, dropped)
 	r.plan, m.round = out, r
 	m.notifyLocked()
 	return out, nil, nil
@@ -174,7 +186,7 @@ func (m *machine) use(at api.RoundDiskName, off, n int64, f func(*round, *interc
 	return f(r, v)
 }
 
-// hashes returns the chunk hashes of a range of a disk's volume. It reads the data, so that a comparison also replaces damaged chunks.
+// hashes returns the chunk hashes of a range of a disk's volume.
 func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64) ([]uint64, error) {
 	if off%protect.ChunkBytes != 0 || n > api.RoundHashesMax {
 		return nil, fmt.Errorf("%w: hashes must begin at a multiple of %d, and cover at most %d bytes", api.ErrInvalid, protect.ChunkBytes, api.RoundHashesMax)
@@ -200,22 +212,40 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 				buf = make([]byte, readStep)
 			}
 			for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
-				unreadable := v.Inspect(chunk, next) != nil
-				if at.Check && (unreadable || poison.Check(v.ID(), chunk, next) != nil) {
+				hash, damaged := m.chunkHash(v, chunk, next)
+				if at.Check && damaged {
 					m.mu.Lock()
 					r.damaged[chunkName{at.Disk, next}] = true
 					m.mu.Unlock()
 				}
-				if unreadable {
-					_, _ = rand.Read(chunk) // an unreadable chunk must differ; never fails
-				}
-				out[(next-off)/protect.ChunkBytes] = protect.ChunkHash(chunk)
+				out[(next-off)/protect.ChunkBytes] = hash
 				next += int64(len(chunk))
 			}
 			return nil
 		}))
 	}
 	return out, err
+}
+
+// chunkHash returns the hash of the chunk at off, which has the length of buf. It reads whatever the gateway should keep, and returns a
+// random hash if that fails, so that a comparison replaces the chunk.
+func (m *machine) chunkHash(v *intercept.Volume, buf []byte, off int64) (hash uint64, damaged bool) {
+	switch m.path.LocalCopy() {
+	case intercept.HashesOnly:
+		leaves := make([]leaf.Leaf, blockdiff.Blocks(int64(len(buf))))
+		if v.Leaves(leaves, off/leaf.BlockSize) == nil && !slices.Contains(leaves, leaf.Bad) {
+			return protect.HashOfLeaves(leaves), false
+		}
+	case intercept.Refilling:
+		if v.ReadKept(buf, off) == nil {
+			return protect.ChunkHash(buf), false
+		}
+	default:
+		if v.Inspect(buf, off) == nil {
+			return protect.ChunkHash(buf), poison.Check(v.ID(), buf, off) != nil
+		}
+	}
+	return protect.ChunkHash([]byte(rand.Text())), true
 }
 
 // dropRound closes the open round once none of its calls uses a volume any more, and returns it, or nil. changing must be locked.
@@ -326,7 +356,10 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if failed := r.failed.Load(); failed != nil {
 		return api.SealedRound{}, *failed
 	}
-	if err := m.checkActive(); err != nil {
+	if in.Skipped && (!r.plan.MaySkip || m.path.RoundOpen()) {
+		return api.SealedRound{}, fmt.Errorf("%w: round %s cannot be skipped", api.ErrInvalid, r.id)
+	}
+	if err := cmp.Or(m.checkActive(), m.syncRefilled(r)); err != nil {
 		return api.SealedRound{}, err
 	}
 	for _, v := range r.volumes {
@@ -343,12 +376,18 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	took := max(now.Sub(r.began).Seconds(), 0)
 	sealed := api.SealedRound{ID: r.id, Moment: now.Add(-seconds(min(max(in.Age, 0), took))).UTC(), Seconds: took, Written: r.written.Load(),
 		Application: in.Application, Compare: clean(in.Compare)}
+	if in.Skipped && !in.ShutOff { // the source was inspected before the round began
+		sealed.Moment = now.Add(-seconds(max(in.Age, 0))).UTC()
+	}
 	committed, _ := m.committedMoment(m.stored.Load())
 	end, err := m.sealPath(r, m.pointTime(r, in, sealed.Moment))
 	if err != nil {
 		return api.SealedRound{}, apierr.FromVolume(err)
 	}
 	sealed.End = uint64(end)
+	if in.Skipped {
+		return sealed, m.noteSkipped(&sealed, committed)
+	}
 	var removed []string
 	err = m.change(func(rec *record) {
 		rec.First, rec.Last, rec.Moment = cmp.Or(rec.First, end), &sealed, committed

@@ -128,6 +128,10 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	if err := cmp.Or(s.groups.Up(), checkStart(name, in)); err != nil {
 		return api.Protection{}, err
 	}
+	in, err := s.chooseLocalCopy(name, in)
+	if err != nil {
+		return api.Protection{}, err
+	}
 	entry, err := s.groups.Entry(name)
 	if errors.Is(err, api.ErrNotFound) {
 		entry, err = s.createGroup(ctx, name, in.Allocated)
@@ -170,6 +174,10 @@ func checkStart(name string, in api.ProtectionStart) error {
 		return api.Advise(fmt.Errorf("%w: %s is the name of the default group", api.ErrInvalid, name), "protect the machine under another name")
 	case !slices.Contains([]string{api.SourceVM, api.SourceServer, api.SourceOther}, in.Kind):
 		return api.At("kind", fmt.Errorf("%w: kind %.32q: want vm, server or other", api.ErrInvalid, in.Kind))
+	case !slices.Contains([]string{"", api.LocalCopyAuto, api.LocalCopyFull, api.LocalCopyNone}, in.LocalCopy):
+		return api.At("local_copy", fmt.Errorf("%w: local copy %.32q: want auto, full or none", api.ErrInvalid, in.LocalCopy))
+	case in.LocalCopy == api.LocalCopyNone && in.Kind != api.SourceVM:
+		return api.At("local_copy", fmt.Errorf("%w: only a VM on the gateway's host can be protected without a local copy", api.ErrInvalid))
 	case in.Every < everyMin.Seconds() || in.Every > everyMax.Seconds():
 		return api.At("every_seconds", fmt.Errorf("%w: the interval between rounds must be from %s to 7 days", api.ErrInvalid, everyMin))
 	case in.CompareEvery != 0 && (in.CompareEvery < periodMin.Seconds() || in.CompareEvery > periodMax.Seconds()):

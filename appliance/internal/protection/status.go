@@ -92,6 +92,7 @@ func (m *machine) describe() api.Protection {
 func (m *machine) describeSource() api.Protection {
 	r, now := m.stored.Load(), m.sys.Now()
 	out := describeRecord(m.name, r)
+	out.LocalCopy = localCopyNames[m.path.LocalCopy()]
 	moment, committed := m.committedMoment(r)
 	if committed {
 		out.Point = new(describe.Point(m.path.Ledger().Committed))
@@ -99,6 +100,7 @@ func (m *machine) describeSource() api.Protection {
 		out.Overdue = m.PointAge(now) > m.sys.LagLimit()
 	}
 	ended, waits, pointTime := m.ended(r), m.waitsForProvider(r), m.sys.HeadSealed()
+	staging := m.path.Staging()
 	out.Leftovers = ended != "" && !r.Removed && r.Identity != ""
 
 	m.mu.Lock()
@@ -136,6 +138,8 @@ func (m *machine) describeSource() api.Protection {
 		out.State, out.Reason = api.ProtectionComparing, "whole disks are being compared: "+report.Compare
 	case out.Overdue && waits:
 		out.State, out.Reason = api.ProtectionActive, "newer rounds are at the gateway, but have not reached the provider"
+	case m.round != nil && staging:
+		out.State, out.Reason = api.ProtectionActive, "a large round is being sent to the provider in parts"
 	case out.Overdue && m.round != nil:
 		out.State, out.Reason = api.ProtectionActive, "the current round has been running for "+api.Age(now.Sub(m.round.began).Seconds())
 	case m.shutOff:

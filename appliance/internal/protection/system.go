@@ -42,6 +42,8 @@ type localGroup interface {
 	BeginStart(ctx context.Context) (_ context.Context, end func(), err error)
 	CheckWritable() error
 	CutoverRunning() bool
+	// BeginWithoutCopy keeps the gateway from becoming one of a pair until end is called. It fails in a pair.
+	BeginWithoutCopy() (end func(), err error)
 
 	// Reserve keeps hosts from attaching a volume until Unreserve. It fails if one is attached.
 	Reserve(ctx context.Context, volume ident.UUID) error
@@ -119,6 +121,10 @@ func (g groupSystem) Space() reserve.Space { return reserve.Measure(g.Home.Dir()
 
 func (g groupSystem) BeginStart(ctx context.Context) (context.Context, func(), error) {
 	return g.Gate.Begin(ctx, gate.Op{Kind: gate.StartProtection})
+}
+
+func (g groupSystem) BeginWithoutCopy() (func(), error) {
+	return g.Proc.BeginUnmirrored(daemon.NoLocalCopy, true)
 }
 
 // reservedFor completes the refusal of a host that tries to attach a volume.

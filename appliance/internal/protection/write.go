@@ -19,7 +19,11 @@ func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
 	}
 	return m.use(at, off, int64(len(p)), func(r *round, v *intercept.Volume) error {
 		r.written.Add(int64(len(p)))
-		changes, growth := changedBlocks(v, p, off)
+		changes, growth, err := m.changesOf(v, p, off)
+		if err != nil {
+			return r.fail(err)
+		}
+		r.unsent.Add(growth)
 		if len(changes) == 0 {
 			return nil
 		}
@@ -39,6 +43,9 @@ func (m *machine) write(at api.RoundDiskName, p []byte, off int64) error {
 
 func (m *machine) zero(at api.RoundDiskName, off, n int64) error {
 	return m.use(at, off, n, func(r *round, v *intercept.Volume) error {
+		if err := m.checkWholeBlocks(v, off, n); err != nil {
+			return r.fail(err)
+		}
 		if _, lost := v.Unreadable(1); lost == 0 && v.DataFrom(off, off+n) == off+n {
 			return nil
 		}
@@ -113,7 +120,7 @@ func (m *machine) checkGrowth(n int64) error {
 // checkFirstCopyFits refuses a first copy that would stop at the reserve, so that the machine is not read for nothing.
 func (m *machine) checkFirstCopyFits(allocated int64) error {
 	switch {
-	case m.stored.Load().First != 0:
+	case m.stored.Load().First != 0 || m.path.LocalCopy() == intercept.HashesOnly:
 		return nil
 	case len(m.path.Volumes()) == 0:
 		return checkSpace(m.sys.Space(), m.name, allocated)

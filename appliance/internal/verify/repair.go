@@ -34,6 +34,9 @@ func (g *verification) judge(v *intercept.Volume, point ident.Point, out *api.Ve
 		for off, end := r.Off, min(r.Off+r.Len, v.Size()); off < end; off += leaf.BlockSize {
 			p := buf[:min(leaf.BlockSize, end-off)]
 			side, err := &right.Gateway, poison.Read(v.ID(), v.Inspect, p, off)
+			if errors.Is(err, intercept.ErrNotKept) {
+				err = checkLeaf(v, off)
+			}
 			if isDamage(err) {
 				side, err = &right.Provider, there.ReadAt(p, off)
 			}
@@ -48,6 +51,15 @@ func (g *verification) judge(v *intercept.Volume, point ident.Point, out *api.Ve
 	}
 	out.Right = right
 	return nil
+}
+
+// checkLeaf returns damage if the leaf of the block at off is lost.
+func checkLeaf(v *intercept.Volume, off int64) error {
+	var l [1]leaf.Leaf
+	if err := v.Leaves(l[:], off/leaf.BlockSize); err != nil || l[0] != leaf.Bad {
+		return err
+	}
+	return &target.MediumError{Off: off, Len: leaf.BlockSize, Err: intercept.ErrNotKept}
 }
 
 func isDamage(err error) bool { return errors.As(err, new(*target.MediumError)) }

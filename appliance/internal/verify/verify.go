@@ -254,9 +254,7 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 			}
 			return leaves, err
 		},
-		Other: blockdiff.Hashed(func(p []byte, off int64) error {
-			return readMarkingDamage(v, p, off, res)
-		}, v.Size(), make([]byte, verifyBlocks*leaf.BlockSize)),
+		Other:       g.ownLeaves(v, res),
 		BatchBlocks: verifyBlocks,
 		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
 			for at, run := range blockdiff.Runs(theirs, ours) {
@@ -283,6 +281,14 @@ func (g *verification) differing(ctx context.Context, v *intercept.Volume, point
 		report(api.Progress{What: "comparing " + v.Name(), Done: before * leaf.BlockSize, Total: total * leaf.BlockSize, Unit: "bytes"})
 	}
 	return out, nil
+}
+
+// ownLeaves returns the gateway's side of a comparison. Without a local copy, that is the stored leaves, which rounds compare with the machine.
+func (g *verification) ownLeaves(v *intercept.Volume, res *api.VerifyVolume) blockdiff.Source {
+	if g.path.LocalCopy() != intercept.FullCopy {
+		return blockdiff.Stored(v.Leaves)
+	}
+	return blockdiff.Hashed(func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }, v.Size(), make([]byte, verifyBlocks*leaf.BlockSize))
 }
 
 // noteDamage records in res that one side cannot read some of its content.

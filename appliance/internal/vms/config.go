@@ -77,7 +77,8 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 
 // startOf returns the gateway's part of a request, without the source.
 func startOf(in api.VMProtect) api.ProtectionStart {
-	return api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: in.Every}, Reuse: in.Reuse, CompareEvery: in.CompareEvery}
+	return api.ProtectionStart{ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: in.Every}, Reuse: in.Reuse, CompareEvery: in.CompareEvery,
+		LocalCopy: cmp.Or(in.LocalCopy, api.LocalCopyAuto)}
 }
 
 // checkPath refuses a path that is relative or inside the data directory. It accepts "".

@@ -128,7 +128,7 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
 	}
 	if !continues {
-		start.Allocated = vm.Allocated(ctx, config)
+		start.Allocated, start.DiskBytes = vm.Allocated(ctx, config), vm.Size(ctx, config)
 	}
 	if continues && old != nil && reflect.DeepEqual(old.record, r) { // its round is not interrupted
 		return s.protections.StartProtection(ctx, machine, start)

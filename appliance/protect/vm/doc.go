@@ -12,7 +12,8 @@
 //     bitmap must be compared. The job compares, sends and checks for about 15 seconds.
 //  4. The backup is checked to be still running, which proves that all reads showed one moment, and is ended.
 //
-// When a job leaves no work, the copies show its moment, and the round is complete.
+// When a job leaves no work, the copies show its moment, and the round is complete. If the bitmaps are empty, the round needs
+// no job at all. Between two jobs, a round waits for its turn and for the provider (budget.go).
 //
 // The new bitmap starts before the moment, and the old one is copied after it, so both mark too much rather than too
 // little. No bitmap is ever disabled or cleared, and the last one of a sealed round is removed only once the gateway names a

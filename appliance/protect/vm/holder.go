@@ -154,7 +154,7 @@ func (h *holder) begin() (snap snapshot, err error) {
 	if h.scratch, err = newScratchSpace(h.Config, h.Round, inv.Disks); err != nil {
 		return snap, err
 	}
-	if err := h.Config.startBitmaps(ctx, h.hypervisor, inv.Disks, h.Job, append(h.Since, h.Previous)); err != nil {
+	if err := h.Config.startBitmaps(ctx, h.hypervisor, inv.images(), h.Job, append(h.Since, h.Previous)); err != nil {
 		return snap, err
 	}
 	if err := h.beginBackup(ctx, &snap); err != nil {

@@ -53,6 +53,7 @@ type (
 		Name       string `json:"name"`
 		Recording  bool   `json:"recording"`
 		Persistent bool   `json:"persistent"`
+		Dirty      *int64 `json:"count"` // bytes
 	}
 	blockJob struct {
 		ID     string `json:"device"`

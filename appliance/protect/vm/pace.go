@@ -17,6 +17,11 @@ var defaultPace = pace{jobTime: 15 * time.Second, overrun: 7 * time.Second, step
 // sendCounts describes the changes that a job had to send, in bytes.
 type sendCounts struct{ inherited, sent, left int64 }
 
+// losing reports whether the guest writes nearly as fast as the jobs send.
+func (b sendCounts) losing() bool {
+	return b.inherited > 0 && b.sent > 0 && b.left > 0 && b.inherited-b.left < b.sent/4
+}
+
 // after returns the pace for the next job. A round ends with a job that sends all changes, so the jobs must become longer if the guest
 // writes nearly as fast as they send.
 func (p pace) after(b sendCounts, overran bool) pace {
@@ -25,7 +30,7 @@ func (p pace) after(b sendCounts, overran bool) pace {
 	} else {
 		p.step = min(2*p.step, stepMax)
 	}
-	if b.inherited > 0 && b.sent > 0 && b.left > 0 && b.inherited-b.left < b.sent/4 {
+	if b.losing() {
 		p.jobTime *= 2
 	}
 	return p

@@ -33,6 +33,22 @@ type liveRound struct {
 	complete bool   // the copies show that job's moment
 }
 
+// idle reports whether the round needs no backup, because the bitmaps since the last sealed round were all empty when the VM was described.
+// A freeze is always due, because it makes the guest write what it has cached.
+func (s *Source) idle(r *protect.Round) bool {
+	inv := s.described
+	if !r.MaySkip || r.Last || inv.Busy || s.config.Freeze && !inv.Paused {
+		return false
+	}
+	for i, d := range inv.images() {
+		name, _ := s.config.tracking(d, r.Disks[i].Since)
+		if name == "" || !slices.ContainsFunc(d.Bitmaps, func(b bitmap) bool { return b.Name == name && b.Dirty != nil && *b.Dirty == 0 }) {
+			return false
+		}
+	}
+	return true
+}
+
 // copyRunning copies a running VM. It also returns the VM as the last job found it.
 func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Result, inventory, error) {
 	l := &liveRound{source: s, round: r, pace: s.pace}
@@ -62,6 +78,9 @@ func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Res
 // nextJob is like runJob, but waits while the job cannot begin, so that an administrator's command or a restart of libvirt does not
 // cost the round its progress.
 func (l *liveRound) nextJob(ctx context.Context, freeze bool) (snapshot, error) {
+	if err := drain(ctx, l.round, l.checkSameVM); err != nil { // this wait does not count against the patience
+		return snapshot{}, err
+	}
 	giveUp := time.Now().Add(jobPatience)
 	for delay := jobDelays.First; ; delay = jobDelays.Next(delay) {
 		snap, err := l.runJob(ctx, freeze)
@@ -69,11 +88,8 @@ func (l *liveRound) nextJob(ctx context.Context, freeze bool) (snapshot, error) 
 			return snap, err
 		}
 		l.round.Waiting(snap.Error)
-		switch now, err := l.source.inspectHypervisor(ctx); {
-		case errors.Is(err, errGone) || errors.Is(err, errMigrated):
+		if err := l.checkSameVM(ctx); err != nil {
 			return snap, err
-		case err == nil && (!now.Running || !slices.Equal(now.sourceDisks(), l.source.described.sourceDisks())):
-			return snap, errChanged
 		}
 		if err := backoff.Sleep(ctx, delay); err != nil {
 			return snap, err
@@ -81,9 +97,25 @@ func (l *liveRound) nextJob(ctx context.Context, freeze bool) (snapshot, error) 
 	}
 }
 
+// checkSameVM returns an error if a round that is waiting can no longer succeed.
+func (l *liveRound) checkSameVM(ctx context.Context) error {
+	switch now, err := l.source.inspectHypervisor(ctx); {
+	case errors.Is(err, errGone) || errors.Is(err, errMigrated):
+		return err
+	case err == nil && (!now.Running || !slices.Equal(now.sourceDisks(), l.source.described.sourceDisks())):
+		return errChanged
+	}
+	return nil
+}
+
 // runJob works for the time of one backup job, which a holder keeps.
 func (l *liveRound) runJob(ctx context.Context, freeze bool) (snapshot, error) {
 	s := l.source
+	end, err := l.awaitTurn(ctx)
+	if err != nil {
+		return snapshot{}, err
+	}
+	defer end()
 	dir, err := os.MkdirTemp("", "weir-vm-")
 	if err != nil {
 		return snapshot{}, err
@@ -155,6 +187,10 @@ func (l *liveRound) readBackup(ctx context.Context, socket relaySocket, snap sna
 	}
 	b.left = l.changedBytes()
 	b.sent = due - b.left
+	if b.losing() && l.round.Backlog.Full() { // the job lacked space, not time
+		l.round.Backlog.Widen()
+		b = sendCounts{}
+	}
 	l.complete, l.pace = complete, l.pace.after(b, overran)
 	if complete && snap.Inventory.NVRAM != nil {
 		return sendNVRAM(ctx, l.round.Disks[len(l.transfers)], socket.export(config.nvramExport()))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept/durable"
@@ -19,11 +20,13 @@ type Source struct {
 	dir     string
 	state   state
 	pace    pace
+	images  imageReader
 
-	copied    bool      // the first copy is known to be complete
-	tidy      bool      // no round has left anything behind
-	described inventory // by the latest Describe
-	warnings  []string  // from the latest round
+	copied      bool      // the first copy is known to be complete
+	tidy        bool      // no round has left anything behind
+	described   inventory // by the latest Describe
+	describedAt time.Time // before that began to inspect the VM
+	warnings    []string  // from the latest round
 }
 
 // NewSource returns the source of a machine. dir is an existing directory for its state, which no other Source uses.
@@ -49,6 +52,15 @@ func Allocated(ctx context.Context, c Config) int64 {
 		return 0
 	}
 	return inv.allocated()
+}
+
+// Size returns the total size of the disks of a VM, or 0 if it cannot be inspected.
+func Size(ctx context.Context, c Config) (n int64) {
+	inv, _ := (&Source{config: c}).inspect(ctx)
+	for _, d := range inv.Disks {
+		n += d.Size
+	}
+	return n
 }
 
 // inspectHypervisor returns the VM as far as its hypervisor knows it.
@@ -113,11 +125,13 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	} else if err != nil {
 		return protect.Machine{}, err
 	}
+	s.describedAt = time.Now()
 	inv, err := s.locate(ctx)
 	if err != nil {
 		return protect.Machine{}, err
 	}
 	s.described = inv
+	s.images.setDisks(inv.Disks)
 	m := protect.Machine{Identity: inv.Identity, Disks: inv.sourceDisks(), Warnings: append(warnings, inv.Warnings...)}
 	if !s.copied {
 		m.Allocated = inv.allocated()
@@ -146,9 +160,12 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	s.warnings = nil
 	s.copied = s.copied || slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return d.Since != "" })
 	inv := s.described
-	if inv.Running {
+	switch {
+	case inv.Running && s.idle(r):
+		result = protect.Result{Moment: s.describedAt, Skipped: true}
+	case inv.Running:
 		result, inv, err = s.copyRunning(ctx, r)
-	} else {
+	default:
 		result, err = s.copyStopped(ctx, r)
 	}
 	if err != nil {

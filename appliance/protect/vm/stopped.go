@@ -46,7 +46,11 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round) (protect.Res
 	if err := s.checkUnchanged(ctx); err != nil {
 		return protect.Result{}, err
 	}
-	return protect.Result{Moment: moment, Application: inv.ShutDown, ShutOff: true, Doubt: s.state.doubt()}, s.update(func(st *state) { st.Offline = reads })
+	result := protect.Result{Moment: moment, Application: inv.ShutDown, ShutOff: true, Doubt: s.state.doubt(), Skipped: r.MaySkip && !updated}
+	if result.Skipped {
+		return result, nil
+	}
+	return result, s.update(func(st *state) { st.Offline = reads })
 }
 
 // readAgain returns an error unless a disk equals its complete copy. Another host may write to a shared device without any trace on
@@ -73,6 +77,9 @@ func (s *Source) readImage(ctx context.Context, t *transfer, image disk, work []
 	read := func(e export) (err error) {
 		for _, p := range work {
 			for err == nil && p.due(t) {
+				if err := drain(ctx, t.round, s.checkUnchanged); err != nil {
+					return err
+				}
 				if err = p.run(ctx, t, e, stepMax, time.Now().Add(s.pace.jobTime)); err == nil && p.due(t) {
 					err = s.checkUnchanged(ctx)
 				}

@@ -70,11 +70,11 @@ func phases(intact func(context.Context) error) []phase {
 	}
 }
 
-// run does steps of n bytes until the phase is complete or the next step would miss the deadline, but at least one.
+// run does steps of n bytes until the phase is complete, the backlog is full or the next step would miss the deadline, but at least one.
 func (p phase) run(ctx context.Context, t *transfer, e export, n int64, deadline time.Time) error {
 	for p.due(t) {
 		began := time.Now()
-		if err := p.step(t, ctx, e, n); err != nil || time.Since(began) > time.Until(deadline) {
+		if err := p.step(t, ctx, e, n); err != nil || time.Since(began) > time.Until(deadline) || t.round.Backlog.Full() {
 			return err
 		}
 	}

@@ -68,6 +68,7 @@ func vmCommand() *cobra.Command {
 	f.BoolVar(&o.request.Freeze, "freeze", false, "have the guest agent freeze the file systems at the start of each round")
 	f.StringVar(&o.request.GuestAgent, "guest-agent", "", "`PATH` of the guest agent's socket, for --freeze with --qmp")
 	f.StringVar(&o.scratch, "scratch", "", "`DIR` for the data that the guest overwrites during a round; DIR:SIZE limits it (default: the setting scratch, or /var/tmp)")
+	f.StringVar(&o.request.LocalCopy, "local-copy", "", "`MODE`: full keeps a copy of the disks at the gateway, none only hashes (default auto: full if it fits easily)")
 	o.common.AddFlags(c)
 	return cli.WithRemoteFlags(r, c)
 }
@@ -111,6 +112,9 @@ func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectRe
 func showVMs(p *output.Printer, result api.VMProtectResult) {
 	for _, m := range result.Items {
 		p.Line("Protecting machine %s, with a round every %s.", m.Machine, time.Duration(m.Every*float64(time.Second)))
+		if m.LocalCopy != "" {
+			p.Line("Local copy: %s.", render.LocalCopy(m.LocalCopy))
+		}
 	}
 	for _, s := range result.Skipped {
 		p.Line("Skipped VM %s: %s", s.Name, s.Reason)

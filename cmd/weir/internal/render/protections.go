@@ -49,6 +49,9 @@ func Protection(p *output.Printer, m api.Protection) {
 		}
 		p.Line("last round\t%s sent in %s, %s", output.Size(r.Written), seconds(r.Seconds), consistency)
 	}
+	if m.Kind == api.SourceVM && m.LocalCopy != "" {
+		p.Row("local copy", LocalCopy(m.LocalCopy))
+	}
 	if !m.Compared.IsZero() {
 		p.Line("compared\tevery block since %s; repeated within %s", output.Time(m.Compared), api.Age(m.CompareEvery))
 	} else if m.CompareEvery > 0 {
@@ -82,4 +85,15 @@ func Protection(p *output.Printer, m api.Protection) {
 
 func seconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
+}
+
+// LocalCopy explains a value of api.Protection.LocalCopy.
+func LocalCopy(mode string) string {
+	switch mode {
+	case api.LocalCopyNone:
+		return "none; the gateway keeps only hashes"
+	case api.LocalCopyRefilling:
+		return "being read from the VM"
+	}
+	return mode
 }
