@@ -28,14 +28,22 @@ func TestProtectionFollowsMigration(t *testing.T) {
 	s.awaitDropped(s.a)
 
 	s.weir(s.a.gateway, s.protect(s.a, "--all")...) // it must not make the VM a new machine
+	s.awaitLocalCopy(s.b, api.LocalCopyFull)
+	s.weir(s.b.gateway, s.protect(s.b, "web", "--every", "1h", "--local-copy", "none")...)
 	s.migrate(s.b, s.a, false, "--undefinesource")
 	s.checkAdopted(s.a)
+	s.awaitLocalCopy(s.a, api.LocalCopyNone)
 	s.awaitDropped(s.b)
 	s.checkStandby(s.a)
 	s.checkHistory(s.a)
 	if out := s.weir(s.a.gateway, "snapshot", "schedule", "list", "--group", "web"); !strings.Contains(out, "nightly") {
 		t.Errorf("the schedule has not followed the VM:\n%s", out)
 	}
+}
+
+func (s *site) awaitLocalCopy(h *host, want string) {
+	s.t.Helper()
+	s.await(h.gateway, "the local copy is "+want, func(st api.Status) bool { return st.Protections()[0].LocalCopy == want })
 }
 
 // TestAdoptionSurvivesKills kills the new gateway as soon as a step has created its file, together with one of the other daemons.

@@ -192,6 +192,9 @@ func (s *Service) completeRequest(machine string, in *api.VMProtect, was setting
 		in.Scratch, in.ScratchLimit = local.Dir, local.Limit
 	}
 	in.Every, in.CompareEvery, in.Exclude = cmp.Or(in.Every, was.Every), cmp.Or(in.CompareEvery, was.CompareEvery), cmp.Or(in.Exclude, was.Exclude)
+	if (in.LocalCopy == "" || in.LocalCopy == api.LocalCopyAuto) && !s.proc.InPair() {
+		in.LocalCopy = was.LocalCopy
+	}
 	in.Freeze, in.Reuse = in.Freeze || was.Freeze && in.QMP == "", true
 }
 

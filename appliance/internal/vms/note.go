@@ -28,6 +28,7 @@ type settings struct {
 	CompareEvery float64                `json:"compare_every_seconds,omitempty"`
 	Freeze       bool                   `json:"freeze,omitempty"`
 	Exclude      string                 `json:"exclude,omitempty"`
+	LocalCopy    string                 `json:"local_copy,omitempty"` // none, or empty to let the next gateway choose by its free space
 	Standby      *api.ProtectionStandby `json:"standby,omitempty"`
 	Group        group.Portable         `json:"group,omitzero"`
 }
@@ -81,6 +82,9 @@ func (s *Service) localSettings(machine string) *settings {
 		return nil
 	}
 	out := &settings{Every: p.Every, CompareEvery: p.CompareEvery, Standby: p.Standby, Group: g.Record.Get().Portable()}
+	if p.LocalCopy == api.LocalCopyNone {
+		out.LocalCopy = p.LocalCopy
+	}
 	if r := s.protectors[machine]; r != nil {
 		out.Freeze, out.Exclude = r.Freeze, strings.Join(r.Exclude, ",")
 	} else if seen, _, _ := s.groups.Cluster.LatestOf(g.Path.ID()); seen != nil {
@@ -101,7 +105,7 @@ func (s *Service) inheritedSettings(g *rpc.GroupStatus) settings {
 		out.Group.Expiries = entry.Record.Get().Expiries
 	}
 	if m.GetLive() != nil { // the machine runs on its standby disks, and the rest was chosen for its home
-		out = settings{Every: out.Every, CompareEvery: out.CompareEvery, Group: group.Portable{Objective: out.Group.Objective}}
+		out = settings{LocalCopy: out.LocalCopy, Every: out.Every, CompareEvery: out.CompareEvery, Group: group.Portable{Objective: out.Group.Objective}}
 		out.Group.Standby.Mode = api.StandbyNone
 	}
 	return out

@@ -206,6 +206,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		old := intercept.OpenOldContent(r.proc.Files.FS(), r.home.Dir())
 		defer old.Close()
 		opt.Near = old.ReadAt
+		opt.HashesOnly = !f.Holder.IsZero() && !r.proc.InPair() // the first round reads the content from the VM
 		filled, err := replicate.Restore(ctx, opt)
 		if err != nil {
 			return "", err
