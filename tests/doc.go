@@ -9,6 +9,7 @@
 //	operator/   drives two gateways and a node with random commands, and checks them against a model
 //	administrator/
 //	            applies random libvirt commands to a protected VM, and checks every recovery point
+//	follow/     moves a protected VM between two hosts, and checks that its protection follows
 //	browser/    checks the web pages in Chromium
 //	bench/      measures Weir beside other servers; `make bench` runs it
 //	harness/    starts and stops the real binary, and builds test networks

@@ -165,6 +165,7 @@ func (s *site) awaitAlert(d *harness.Daemon, firing bool) {
 	})
 }
 
+//weir:full-only
 func TestFailedOverSourceIsPaused(t *testing.T) {
 	s := newSite(t)
 	s.a.Virsh(t, "autostart", "web")
@@ -174,10 +175,8 @@ func TestFailedOverSourceIsPaused(t *testing.T) {
 	s.a.gateway = s.start(s.a.gateway.Spec)
 	s.awaitDomain(s.a, "paused", "disable")
 	s.refused(s.a.gateway, "has moved to the standby site", s.protect(s.a, "web", "--adopt")...)
-	if !testing.Short() {
-		s.awaitAlert(s.node, true)
-		s.awaitAlert(s.a.gateway, true)
-	}
+	s.awaitAlert(s.node, true)
+	s.awaitAlert(s.a.gateway, true)
 	s.a.Virsh(t, "destroy", "web")
 	s.awaitAlert(s.node, false)
 
@@ -205,12 +204,10 @@ func TestAdoptionAtTheStandbySite(t *testing.T) {
 	s.must(s.a.gateway.Kill())
 	s.weir(s.node, "group", "grant", "a/web", "--to", "b")
 	out := s.weir(s.node, "failover", "a/web", "--force", "--at", s.snapshots[0], "--disk", "web-vda="+s.path("standby/earlier.raw"))
-	export := regexp.MustCompile(`nbd://127.0.0.1:(\d+)/([\w@.-]+)`).FindStringSubmatch(out)
-	if export == nil {
-		t.Fatalf("the failover names no clone:\n%s", out)
-	}
+	clone := regexp.MustCompile(`failover-[0-9a-f]+`).FindString(out)
+	address, port, _ := strings.Cut(s.clones, ":")
 	s.content = earlier
-	s.boot(s.b, fmt.Sprintf(`<disk type='network'><source protocol='nbd' name='%s'><host name='127.0.0.1' port='%s'/></source>`, export[2], export[1]))
+	s.boot(s.b, fmt.Sprintf(`<disk type='network'><source protocol='nbd' name='web-vda@%s'><host name='%s' port='%s'/></source>`, clone, address, port))
 	s.checkAdopted(s.b)
 	s.checkHistory(s.b)
 	s.a.gateway = s.start(s.a.gateway.Spec)

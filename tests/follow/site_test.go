@@ -37,6 +37,7 @@ type site struct {
 	dir    string // with a short path
 	binary string
 	node   *harness.Daemon
+	clones string // the address at which the node serves them
 	a, b   *host
 
 	files     int
@@ -51,9 +52,10 @@ func newSite(t *testing.T) *site {
 	binary, err := harness.Build(t.Context())
 	s := &site{t: t, dir: virttest.Dir(t), binary: binary, content: make([]byte, diskBytes)}
 	s.must(err)
-	address, nbd := testenv.Address(t), testenv.Address(t)
+	address := testenv.Address(t)
+	s.clones = testenv.Address(t)
 	s.run(binary, "cluster", "init", "--out", s.path("certs"), "--nodes", "p1", "--gateways", "a,b")
-	s.node = s.start(s.spec("p1", "provider", "--listen", address, "--serve-nbd", nbd, "--bootstrap", "--replicas", "1", "--keep-last", "-1"))
+	s.node = s.start(s.spec("p1", "provider", "--listen", address, "--serve-nbd", s.clones, "--bootstrap", "--replicas", "1", "--keep-last", "-1"))
 	s.a, s.b = &host{name: "a"}, &host{name: "b"}
 	for _, h := range []*host{s.a, s.b} {
 		h.Daemon = virttest.Start(t)
@@ -98,7 +100,7 @@ func (s *site) spec(name string, args ...string) harness.Spec {
 			s.t.Logf("end of the log of %s:\n%s", name, log[max(0, len(log)-4000):])
 		}
 	})
-	return harness.Spec{Binary: s.binary, Data: s.path(name), Log: s.path(name + ".log"),
+	return harness.Spec{Binary: s.binary, MayFail: true, Data: s.path(name), Log: s.path(name + ".log"),
 		Args: append(args, "--certs", s.path("certs/"+name), "--admin", "127.0.0.1:0")}
 }
 
