@@ -57,6 +57,7 @@ type Backend struct {
 	Reverter       Reverter
 	Protections    Protections
 	VMs            VMProtector
+	Restorer       MachineRestorer
 	Pair           Pair
 }
 

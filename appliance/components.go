@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/move"
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
@@ -58,7 +59,7 @@ func (s *System) API() admin.Backend {
 		Failbacks:   s.failbackService,
 		Failovers:   s.failovers,
 		Reverter:    s.reverts,
-		Protections: s.protections, VMs: s.vms,
+		Protections: s.protections, VMs: s.vms, Restorer: s.restores,
 		Pair: s.pair,
 
 		Plans: s.plans, Runs: s.plans, PlanCutovers: s.planMover,
@@ -89,6 +90,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 
 	s.pointReader = points.NewReader(p, c, groups, s.pins)
 	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)
+	s.pointReader.VMs = s.vms.Source
+	s.restores = restoremachine.New(p, groups, s.pins, s.protections, s.vms, s.points)
 	s.scheduler = points.NewScheduler(s.points, groups)
 	s.policies = points.NewPolicies(p, c, groups)
 	s.inspector = inspect.New(p, c, groups, s.pins)

@@ -39,6 +39,7 @@
 //	DATA/migrations/NAME/         a group's migration.json; that of main is in DATA
 //	DATA/hooks/groups/NAME/       a group's hooks; those of main are in DATA/hooks
 //	DATA/vms/, DATA/vms.json      the protected VMs, and the rules for later ones; see docs/format-vm.md
+//	DATA/restores/                the unfinished restores of machines; see docs/format-restore.md
 //	DATA/failovers/               the disks that failovers at this node have released
 //	DATA/screenshots/RUN/         the screenshots of the runs of recovery plans at this node
 //	DATA/access/                  access rules of volumes; see package access

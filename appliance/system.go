@@ -31,6 +31,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/move"
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
+	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
@@ -67,6 +68,7 @@ type System struct {
 	volumes         *volumes.Service
 	protections     *protection.Service
 	vms             *vms.Service
+	restores        *restoremachine.Service
 	points          *points.Catalog
 	scheduler       *points.Scheduler
 	policies        *points.Policies
@@ -231,6 +233,7 @@ func (s *System) start(ctx context.Context, l restartState) error {
 		if err := s.vms.Start(); err != nil {
 			return err
 		}
+		s.restores.Start()
 		s.scrubber.Start()
 		s.proc.Closers.Run("snapshot schedules", s.scheduler.Run)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -39,12 +40,17 @@ type dedupPolicy struct {
 	off    bool // the session's provider does not offer deduplication
 	misses int  // consecutive epochs without a hit
 	skip   int  // epochs to skip before the next query
+
+	expected atomic.Uint64 // see Shipper.ExpectPoint
 }
 
 // shouldQuery reports whether to make deduplication queries for an epoch with n written bytes.
 func (b *dedupPolicy) shouldQuery(n int64) bool {
-	if b.lender == nil || b.off || n < dedupMinBytes {
+	if b.lender == nil || b.off {
 		return false
+	}
+	if expected := b.expected.Load() != 0; expected || n < dedupMinBytes {
+		return expected
 	}
 	if b.skip > 0 && n < dedupAlwaysBytes {
 		b.skip--
@@ -72,16 +78,19 @@ func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
 	if !s.dedup.shouldQuery(n) {
 		return nil
 	}
-	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages, probe: probe}
+	expected := s.dedup.expected.Load()
+	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages,
+		probe: probe && expected == 0, expected: expected}
 }
 
 // epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
 type epochDedup struct {
-	lender Deduplicator
-	group  ident.GroupID
-	term   uint64
-	stages *stages.Meter
-	probe  bool // the link is fast, so a range is hashed in full only if a probe of it has a hit
+	lender   Deduplicator
+	group    ident.GroupID
+	term     uint64
+	stages   *stages.Meter
+	probe    bool   // the link is fast, so a range is hashed in full only if a probe of it has a hit
+	expected uint64 // the number of a point that probably has the written blocks, or 0
 
 	mu             sync.Mutex // guards the fields below while the epoch is encoded
 	loan           DedupChallenge
@@ -121,10 +130,22 @@ func (b volumeDedup) Stored(ctx context.Context, off, end int64) (map[int64]pack
 			return stored, err
 		}
 		found := func(i int, at pack.Location) { stored[blocks[i]] = at }
-		b.find(ctx, leaves, nearHits(b.find(ctx, leaves, hooksOf(leaves), found), leaves), found)
+		if finder, ok := b.lender.(pointFinder); ok && b.expected != 0 {
+			b.find(ctx, finder.inPoint(b.expected, blocks), leaves, indexesOf(leaves), found)
+		} else {
+			b.find(ctx, b.lender, leaves, nearHits(b.find(ctx, b.lender, leaves, hooksOf(leaves), found), leaves), found)
+		}
 		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
 	return stored, ctx.Err()
+}
+
+func indexesOf(leaves []leaf.Leaf) []int {
+	all := make([]int, len(leaves))
+	for i := range all {
+		all[i] = i
+	}
+	return all
 }
 
 // hooksOf returns the indexes of the leaves that the first query asks for.
@@ -157,7 +178,7 @@ func (b volumeDedup) probeHits(ctx context.Context, off, end int64) (bool, error
 		}
 		leaves = append(leaves, part...)
 	}
-	return len(b.find(ctx, leaves, hooksOf(leaves), func(int, pack.Location) {})) > 0, nil
+	return len(b.find(ctx, b.lender, leaves, hooksOf(leaves), func(int, pack.Location) {})) > 0, nil
 }
 
 // hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.
@@ -202,7 +223,7 @@ func nearHits(hits []int, leaves []leaf.Leaf) (out []int) {
 
 // find queries the leaves at the indexes in wanted. It calls found for each one that the provider stores, and returns
 // those indexes. A failed query disables deduplication for the rest of the epoch.
-func (l *epochDedup) find(ctx context.Context, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
+func (l *epochDedup) find(ctx context.Context, lender Deduplicator, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
 	if len(wanted) == 0 {
 		return nil
 	}
@@ -215,7 +236,7 @@ func (l *epochDedup) find(ctx context.Context, leaves []leaf.Leaf, wanted []int,
 	err := timed(ctx, l.stages, func(ctx context.Context) (err error) {
 		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
-		loan, err = l.lender.Find(limited, l.group, l.term, q, got)
+		loan, err = lender.Find(limited, l.group, l.term, q, got)
 		return err
 	})
 	l.mu.Lock()

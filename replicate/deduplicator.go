@@ -35,7 +35,11 @@ var _ Deduplicator = (*Remote)(nil)
 
 // Find implements Deduplicator. It leaves DedupChallenge.Cluster for the caller to fill in.
 func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
-	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Leaves: make([]byte, 0, 8*len(leaves))}
+	return r.find(ctx, &rpc.FindRequest{Group: group.UUID[:], Term: term}, leaves, locations)
+}
+
+func (r *Remote) find(ctx context.Context, q *rpc.FindRequest, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
+	q.Leaves = make([]byte, 0, 8*len(leaves))
 	for _, l := range leaves {
 		q.Leaves = binary.LittleEndian.AppendUint64(q.Leaves, uint64(l))
 	}

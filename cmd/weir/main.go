@@ -27,6 +27,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/points"
 	"github.com/weirstor/weir/cmd/weir/internal/protect"
 	"github.com/weirstor/weir/cmd/weir/internal/recovery"
+	"github.com/weirstor/weir/cmd/weir/internal/restore"
 	"github.com/weirstor/weir/cmd/weir/internal/setup"
 	"github.com/weirstor/weir/cmd/weir/internal/standby"
 	"github.com/weirstor/weir/cmd/weir/internal/status"
@@ -106,7 +107,8 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	add("Run Weir", setup.Command(), daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
 	add("Protect machines", protect.Command(), recovery.MachineCommand(),
 		volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
-	add("Recover and migrate", points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),
+	add("Recover and migrate", restore.Command(),
+		points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),
 		recovery.PlansCommand(), recovery.DrillCommand())
 	add("Monitor and verify", status.Command(), operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
 		standby.VerifyCommand(), standby.ScrubCommand())

@@ -28,7 +28,9 @@ type FindRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Leaves        []byte                 `protobuf:"bytes,3,opt,name=leaves,proto3" json:"leaves,omitempty"` // block hashes, 8 bytes each, little-endian; at most 65536
+	Leaves        []byte                 `protobuf:"bytes,3,opt,name=leaves,proto3" json:"leaves,omitempty"`       // block hashes, 8 bytes each, little-endian; at most 65536
+	Point         uint64                 `protobuf:"varint,4,opt,name=point,proto3" json:"point,omitempty"`        // if not 0: look only in the group's own point with this number
+	Steps         []uint64               `protobuf:"varint,5,rep,packed,name=steps,proto3" json:"steps,omitempty"` // with point: the distance of each leaf's block from the previous one, or from block 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -80,6 +82,20 @@ func (x *FindRequest) GetTerm() uint64 {
 func (x *FindRequest) GetLeaves() []byte {
 	if x != nil {
 		return x.Leaves
+	}
+	return nil
+}
+
+func (x *FindRequest) GetPoint() uint64 {
+	if x != nil {
+		return x.Point
+	}
+	return 0
+}
+
+func (x *FindRequest) GetSteps() []uint64 {
+	if x != nil {
+		return x.Steps
 	}
 	return nil
 }
@@ -296,11 +312,13 @@ var File_lending_proto protoreflect.FileDescriptor
 
 const file_lending_proto_rawDesc = "" +
 	"\n" +
-	"\rlending.proto\x12\aweir.v1\"O\n" +
+	"\rlending.proto\x12\aweir.v1\"{\n" +
 	"\vFindRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
-	"\x06leaves\x18\x03 \x01(\fR\x06leaves\"S\n" +
+	"\x06leaves\x18\x03 \x01(\fR\x06leaves\x12\x14\n" +
+	"\x05point\x18\x04 \x01(\x04R\x05point\x12\x14\n" +
+	"\x05steps\x18\x05 \x03(\x04R\x05steps\"S\n" +
 	"\tFindReply\x12\x14\n" +
 	"\x05lends\x18\x01 \x01(\bR\x05lends\x12\x1c\n" +
 	"\tchallenge\x18\x02 \x01(\fR\tchallenge\x12\x12\n" +

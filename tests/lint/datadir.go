@@ -34,14 +34,14 @@ var directWriters = map[string][]string{
 	"only read or lock": {
 		"intercept/imagesize.go", "intercept/restore.go", "appliance/internal/volumes/writers.go", "replicate/restore.go"},
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
-		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm",
+		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/transfer/vmrestore",
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go"},
 	"write only at a provider node": {
 		"appliance/internal/node", "appliance/internal/ops/failover", "appliance/internal/ops/plans"},
 	"write only in weir up, or before a gateway starts": {
 		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},
 	"run in other commands": {
-		"admin/contexts", "appliance/transfer/export", "appliance/transfer/filetree", "appliance/lab", "appliance/protect/server"},
+		"admin/contexts", "appliance/transfer/export", "appliance/transfer/filetree", "appliance/lab", "appliance/protect/server", "appliance/setup"},
 }
 
 // within reports whether path is one of the files, or lies below one of the directories, in list.

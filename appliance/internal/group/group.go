@@ -49,6 +49,7 @@ type Group struct {
 	late            *latePoints
 	checks          *checks
 	machine         machineHistory
+	scrambled       scrambleCounts
 
 	operations  []Operation
 	cutoverDone atomic.Bool

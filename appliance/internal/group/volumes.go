@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/blocksync"
 )
 
 // Describe returns the status of a volume for the API.
@@ -27,12 +28,24 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 			out.State = state.String()
 		}
 		if n, ok := sent.Encodings[v.ID()]; ok {
-			out.Chunks, out.Scrambled = lab.Counts(&n), sent.Scrambled[v.ID()]
+			out.Chunks, out.Scrambled = lab.Counts(&n), g.scrambled.update(v.ID(), sent.Scrambled[v.ID()])
 		}
 		out.Attach = targetname.Attach(addresses, v.Name(), v.ID().UUID)
 		return out
 	}
 }
+
+// Content returns the present content of a volume, or nil if there is no such volume. Its reads do not count as a host's.
+func (g *Group) Content(volume string) blocksync.Reader {
+	if v := VolumeIn(g.Path, volume); v != nil {
+		return inspected{v}
+	}
+	return nil
+}
+
+type inspected struct{ volume *intercept.Volume }
+
+func (v inspected) ReadAt(p []byte, off int64) error { return v.volume.Inspect(p, off) }
 
 // describeVolume returns what the write path knows of a volume.
 func describeVolume(v *intercept.Volume) api.Volume {

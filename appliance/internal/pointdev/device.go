@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
@@ -39,7 +40,8 @@ type Device struct {
 	phase    func() string // the system's phase; set if hosts read the device, directly or through a clone
 	attached bool          // ReadAt is called by hosts
 
-	local *replica.LocalReader // nil unless UseNode was called
+	local  *replica.LocalReader // nil unless UseNode was called
+	source *blocksync.Source    // nil unless UseSource was called
 }
 
 // New returns the device for a volume of the given size and block size at a point. name appears in errors.
@@ -53,6 +55,9 @@ func (d *Device) UseNode(n *raftstore.Node) {
 		d.local = n.LocalReader(point, d.Volume)
 	}
 }
+
+// UseSource makes reads go through s, which suits large reads over a slow link.
+func (d *Device) UseSource(s *blocksync.Source) { d.source = s }
 
 // WatchPhase makes d the base of a clone. AwaitAt gives up when phase returns api.HealthStopping.
 func (d *Device) WatchPhase(phase func() string) { d.phase = phase }
@@ -101,7 +106,9 @@ func (d *Device) read(ctx context.Context, p []byte, off int64) error {
 		return err
 	}
 	view, err := d.view(ctx)
-	if err == nil {
+	if d.source != nil {
+		err = d.source.ReadAt(ctx, p, off)
+	} else if err == nil {
 		err = view.ReadAt(p, off)
 	}
 	if err != nil {

@@ -14,12 +14,16 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
 // Reader returns the content of recovery points as ranges, files or whole images, and pins the points while they are read.
 type Reader struct {
+	// VMs returns how to reach the VM of a machine. A gateway must set it.
+	VMs func(machine string) (vm.Config, bool)
+
 	proc     *daemon.Process
 	cluster  *cluster.Client
 	groups   Groups
@@ -86,12 +90,16 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		key += "/" + string(info.GetPoint().GetDigest())
 	}
 	r, err := s.readings.get(key, func() (*reading, error) {
-		d, _, err := s.volumeAt(ctx, group, point, volume)
+		d, info, err := s.volumeAt(ctx, group, point, volume)
 		if err != nil {
 			return nil, err
 		}
 		release, err := s.pins.Pin(ctx, "content of "+d.Name, d.Point)
-		return &reading{device: d, release: release}, err
+		if err != nil {
+			return nil, err
+		}
+		end := s.spareLink(d, info)
+		return &reading{device: d, release: func() { end(); release() }}, nil
 	})
 	if err != nil {
 		return nil, err

@@ -35,6 +35,7 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 		return out, err
 	}
 	defer release()
+	defer s.spareLink(d, info)()
 	v, state, err := exported(d, info)
 	if err != nil {
 		return out, err
@@ -60,7 +61,11 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 func (s *Reader) checkExport(in *api.Export) error {
 	switch {
 	case in.Format == "":
-		in.Format = "raw"
+		format, err := export.FormatOf(in.File)
+		if err != nil {
+			return err
+		}
+		in.Format = format
 	case in.Format != "raw" && in.Format != "qcow2":
 		return fmt.Errorf("%w: format %q is neither raw nor qcow2", api.ErrInvalid, in.Format)
 	}

@@ -28,6 +28,9 @@ var readableFormats = []string{"raw", "qcow2", "qed", "vdi", "vhdx", "vmdk", "vp
 // inspectImage sets the size and the stamps of a disk whose VM is shut off. It fails unless opening d.Image gives exactly the content
 // that the guest would see, and all of that is in local files.
 func inspectImage(ctx context.Context, d *disk) error {
+	if strings.Contains(d.Image+d.Opaque, GuardSuffix) { // libvirt's error names a missing volume
+		return errors.New("a restore or a failback has not finished writing it; if none is running, repeat its command")
+	}
 	if d.Opaque != "" {
 		return errors.New(d.Opaque)
 	}

@@ -198,7 +198,7 @@ func createImage(ctx context.Context, s vm.Storage, size int64, fill func(vm.Sto
 	if _, err := os.Lstat(s.Path); err == nil {
 		return fmt.Errorf("%s: %w", s.Path, os.ErrExist)
 	}
-	return cmp.Or(os.Rename(temp.Path, s.Path), durable.SyncOSDir(filepath.Dir(s.Path)))
+	return durable.Rename(temp.Path, s.Path)
 }
 
 func isDevice(path string) bool {

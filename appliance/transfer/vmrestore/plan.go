@@ -25,7 +25,7 @@ type Plan struct {
 	Missing bool // the domain is created
 	Running bool
 	Guarded bool   // an earlier Sync has not been released
-	Stamp   string // changes when an image is written; meaningless while the VM runs
+	Stamp   string // changes when an image is written; meaningless while the VM runs or is guarded
 	Disks   []api.RestoredDisk
 	Notes   []string
 }
@@ -33,10 +33,11 @@ type Plan struct {
 // job is a Plan with everything that is needed to carry it out.
 type job struct {
 	Plan
-	target Target
-	point  Point
-	domain domain  // its root is changed to the definition after the restore
-	disks  []*disk // those that get the point's content
+	target  Target
+	point   Point
+	preview bool    // a Sync may be running
+	domain  domain  // its root is changed to the definition after the restore
+	disks   []*disk // those that get the point's content
 }
 
 // disk is a disk of the point and its image.
@@ -57,7 +58,8 @@ type disk struct {
 
 // Inspect returns what Sync would do, or why it would refuse. It changes nothing, reads no content, and works while the VM runs.
 func Inspect(ctx context.Context, t Target, p Point) (Plan, error) {
-	j, err := newJob(ctx, t, p)
+	j := &job{target: t, point: p, preview: true}
+	err := j.plan(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -67,8 +69,12 @@ func Inspect(ctx context.Context, t Target, p Point) (Plan, error) {
 
 func newJob(ctx context.Context, t Target, p Point) (*job, error) {
 	j := &job{target: t, point: p}
-	err := t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
-		j.domain, j.Plan = d, Plan{Domain: cmp.Or(d.handle.Name, t.Name), Missing: d.root == nil, Running: d.running(), Guarded: len(d.guarded) > 0}
+	return j, j.plan(ctx)
+}
+
+func (j *job) plan(ctx context.Context) error {
+	err := j.target.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
+		j.domain, j.Plan = d, Plan{Domain: cmp.Or(d.handle.Name, j.target.Name), Missing: d.root == nil, Running: d.running(), Guarded: len(d.guarded) > 0}
 		prepare := j.checkDomain
 		if j.Missing {
 			prepare = j.newDomain
@@ -86,7 +92,7 @@ func newJob(ctx context.Context, t Target, p Point) (*job, error) {
 		fmt.Fprintln(stamps, d.stamp)
 	}
 	j.Stamp = fmt.Sprintf("%.16x", stamps.Sum(nil))
-	return j, err
+	return err
 }
 
 func (j *job) note(format string, args ...any) {
@@ -209,7 +215,7 @@ func (j *job) examine(ctx context.Context, d *disk) (err error) {
 	if err != nil {
 		return api.Advise(j.refuse(s, err), "if the image is damaged or has lost its backing file, rename it and try again; the restore then creates a new one")
 	}
-	if !j.Running {
+	if !j.Running && !(j.preview && j.Guarded) {
 		d.stamp, err = stampOf(ctx, d.chain)
 	}
 	if err != nil {

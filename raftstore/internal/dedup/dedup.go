@@ -182,11 +182,30 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	for i := range leaves {
 		leaves[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
 	}
-	places, err := lender.Find(ctx, group, groups, leaves)
+	var places []pack.Location
+	if r.GetPoint() == 0 {
+		places, err = lender.Find(ctx, group, groups, leaves)
+	} else {
+		places, err = findInPoint(lender, group, r, leaves)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm()), Runs: blockref.AppendFound(nil, places)}, nil
+}
+
+func findInPoint(finder *replica.BlockFinder, group ident.GroupID, r *rpc.FindRequest, leaves []leaf.Leaf) ([]pack.Location, error) {
+	const blocksMax = 1 << 50
+	var blocks []uint64
+	var at uint64
+	for _, step := range r.GetSteps() {
+		at = min(at+min(step, blocksMax), blocksMax)
+		blocks = append(blocks, at)
+	}
+	if len(blocks) != len(leaves) || at == blocksMax {
+		return nil, fmt.Errorf("%w: %d blocks up to %d for %d leaves", rpc.ErrBadRequest, len(blocks), at, len(leaves))
+	}
+	return finder.FindAt(group, r.GetPoint(), blocks, leaves)
 }
 
 // PutBorrowed implements rpc.LendingServer. When the pack is acknowledged, it is complete, verified and on a quorum of

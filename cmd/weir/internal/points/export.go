@@ -22,7 +22,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 	var job, salvage bool
 	c := &cobra.Command{
 		Use: "export VOLUME@POINT FILE", Short: "Export a volume at a recovery point to an image file, or to the standard output", Args: cobra.ExactArgs(2),
-		Long: "Writes a sparse raw image, or with --format qcow2 a qcow2 image, which needs qemu-img. If FILE is -, the raw image goes\n" +
+		Long: "Writes a sparse raw image, or a qcow2 image if FILE ends in .qcow2, which needs qemu-img. If FILE is -, the raw image goes\n" +
 			"to the standard output. The content is checked against the point's state hash; if it differs, the command fails and\n" +
 			"leaves no file. The point cannot be deleted during the export.\n\n" +
 			"With --job, the daemon writes the image on its own computer, and FILE must be an absolute path there. The command then\n" +
@@ -35,6 +35,11 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 			defer d.Close()
 			if job && salvage {
 				return fmt.Errorf("%w: --salvage cannot be combined with --job", exit.ErrUsage)
+			}
+			if !c.Flag("format").Changed {
+				if format, err = export.FormatOf(args[1]); err != nil {
+					return err
+				}
 			}
 			if job {
 				return exportJob(c, r, d, args, format)
@@ -52,7 +57,7 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&salvage, "salvage", false, "write zeroes in place of lost blocks of one volume, list them, and keep the image")
-	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`")
+	c.Flags().StringVar(&format, "format", "raw", "`raw|qcow2`, whatever the name of FILE")
 	c.Flags().BoolVar(&job, "job", false, "have the daemon write FILE on its own computer, as a job; needs the role admin")
 	return withMomentForm(c, "with a NAME and a directory: export all volumes of the common snapshot of these `GROUPS`", exportMoment(r, &format))
 }

@@ -1,0 +1,15 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func (f *fake) RestoreVM(ctx context.Context, machine string, in api.MachineRestore, _ func(api.Progress)) (api.MachineRestored, error) {
+	return f.PrepareRescue(ctx, machine, in)
+}
+
+func (f *fake) PrepareRescue(_ context.Context, machine string, in api.MachineRestore) (api.MachineRestored, error) {
+	return api.MachineRestored{Machine: machine, DryRun: in.DryRun, Disks: []api.RestoredDisk{}}, nil
+}

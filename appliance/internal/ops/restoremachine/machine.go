@@ -1,0 +1,175 @@
+package restoremachine
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// machine is a machine of this gateway, and the point to which it is restored.
+type machine struct {
+	group  *group.Group
+	status api.Protection
+	seen   *rpc.GroupStatus // as the cluster sees it
+	info   *rpc.PointInfo
+	point  vmrestore.Point
+}
+
+// find looks up a machine and a point. It asks the cluster, so that a recent failover is known.
+func (s *Service) find(ctx context.Context, name, point, digest string) (m machine, err error) {
+	if !s.proc.HasGateway() {
+		return m, api.Advise(fmt.Errorf("%w: a provider node cannot overwrite a machine", api.ErrUnsupported), "run the command at the machine's own gateway")
+	}
+	if point == "" {
+		return m, api.At("point", fmt.Errorf("%w: a restore needs a recovery point", api.ErrInvalid))
+	}
+	m.group, err = s.groups.Find(name)
+	if err == nil {
+		m.status, err = s.protections.Protection(m.group.Name)
+	}
+	if errors.Is(err, api.ErrNotFound) {
+		return m, api.Advise(fmt.Errorf("%w: this gateway does not protect a machine %q", api.ErrNotFound, name),
+			"run the command at the machine's own gateway; for volumes that hosts attach, use: weir volume revert VOLUME@POINT")
+	} else if err != nil {
+		return m, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	c, err := m.group.Cluster.Up()
+	if err == nil {
+		err = m.refresh(ctx)
+	}
+	if err != nil {
+		return m, err
+	}
+	id := m.group.Path.ID()
+	if m.info, err = cluster.FindExactPoint(ctx, c.Calls, id, point, digest); err != nil {
+		return m, err
+	}
+	definition, err := c.Machine(ctx, id.UUID[:], m.info.GetNumber())
+	if err == nil {
+		m.point, err = vmrestore.NewPoint(c.Conn, m.info, m.group.Name, definition)
+	}
+	return m, err
+}
+
+func (m *machine) refresh(ctx context.Context) error {
+	st, err := m.group.Cluster.Refresh(ctx)
+	m.seen = cluster.GroupByID(st, m.group.Path.ID().String())
+	return err
+}
+
+// checkHere returns an error unless the machine's live place is at this gateway. A restore elsewhere would prepare a second copy, and
+// overwrite the writes that a failback must save.
+func (m machine) checkHere() error {
+	g, record, self := m.group, m.seen.GetMachine(), m.group.Proc.CertName
+	switch {
+	case g.CutoverRunning():
+		return gate.Op{Kind: gate.Cutover}.Refusal(g.Name)
+	case describe.FailedOver(m.seen) || m.status.State == api.ProtectionPromoted ||
+		record.GetLive() != nil && (record.GetProtector() != self || record.GetHome().GetGateway() == self):
+		return api.Advise(fmt.Errorf("%w: machine %s has moved to the standby site, so its disks here are not restored", api.ErrConflict, g.Name), "%s",
+			api.Step("restore it where it runs, or bring it home first; to see how", "weir machine show "+shell.Word(g.Name)))
+	case m.seen.GetGatewayName() != self:
+		return api.Advise(fmt.Errorf("%w: machine %s now belongs to gateway %s", api.ErrConflict, g.Name, m.seen.GetGatewayName()), "run the command there")
+	}
+	for _, x := range record.GetSightings() {
+		if record.GetLive() == nil && x.GetGateway() != self && (x.GetState() == rpc.SightingRunning || x.GetState() == rpc.SightingPaused) {
+			return api.Advise(fmt.Errorf("%w: machine %s runs at gateway %s, possibly on the same images", api.ErrConflict, g.Name, x.GetGateway()),
+				"restore it there, or shut it down there first")
+		}
+	}
+	return nil
+}
+
+// target returns the domain that a request restores. foreign reports that only the cluster vouches for its UUID, or that it is a copy.
+// Such a domain must not exist yet.
+func (s *Service) target(m machine, in api.MachineRestore) (t vmrestore.Target, foreign bool, err error) {
+	name, home := m.group.Name, m.seen.GetMachine().GetHome()
+	if home.GetGateway() != s.proc.CertName {
+		home = nil
+	}
+	c, _ := s.vms.Source(name)
+	switch {
+	case m.status.Kind != api.SourceVM:
+		return t, false, api.Advise(fmt.Errorf("%w: machine %s is not a VM on this host", api.ErrInvalid, name), "boot it from a rescue system, and run this command there with --disk")
+	case c.QMP != "":
+		return t, false, api.Advise(fmt.Errorf("%w: VM %s is not managed by libvirt, so Weir could not keep it from starting during a restore", api.ErrConflict, name),
+			"write its disks to new images with: weir snapshot export VOLUME@POINT FILE")
+	}
+	own := cmp.Or(c.UUID, s.protections.Identities()[name])
+	t = vmrestore.Target{Libvirt: cmp.Or(c.Libvirt, home.GetLibvirt(), virt.SystemURI), UUID: cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
+		Name: cmp.Or(home.GetDomain(), name), Directory: cmp.Or(in.Directory, imageDirectory(home)), Exclude: c.Exclude}
+	if in.As != "" { // the same request finds the same copy again
+		t.UUID, t.CopyOf, t.Name, t.Exclude = fmt.Sprintf("%.16x", sha256.Sum256([]byte(t.UUID+in.As))), cmp.Or(t.UUID, name), in.As, nil
+	}
+	return t, own == "" || in.As != "", s.checkTarget(t)
+}
+
+// imageDirectory returns the directory of the first image that a machine had at home, if that still exists.
+func imageDirectory(home *rpc.MachineHome) string {
+	for _, d := range home.GetDisks() {
+		dir := filepath.Dir(d.GetPath())
+		if _, err := os.Stat(dir); err == nil && filepath.IsAbs(dir) && !strings.HasPrefix(dir+"/", "/dev/") {
+			return dir
+		}
+	}
+	return ""
+}
+
+func (s *Service) checkTarget(t vmrestore.Target) error {
+	switch {
+	case len(t.Name) > 128 || strings.ContainsFunc(t.Name, func(r rune) bool { return r == '/' || unicode.IsControl(r) }):
+		return api.At("as", fmt.Errorf("%w: %.80q cannot be the name of a VM", api.ErrInvalid, t.Name))
+	case t.Directory == "":
+		return nil
+	case !filepath.IsAbs(t.Directory):
+		return api.At("directory", fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, t.Directory))
+	}
+	return s.proc.CheckOutsideData(config.Disk{Kind: "raw", Place: t.Directory})
+}
+
+// describe returns the part of a result that depends only on the point.
+func (m machine) describe(ctx context.Context, dryRun bool) (out api.MachineRestored, err error) {
+	out = api.MachineRestored{Machine: m.group.Name, Point: describe.RPCPoint(m.point.ID), Time: time.Unix(0, m.info.GetTime()).UTC(), DryRun: dryRun}
+	if p := m.group.Protector(); p != nil && api.IsSuspect(p.Suspect(), out.Time) {
+		out.Notes = append(out.Notes, "a later comparison has found an untracked change, so this point may differ from what the machine had")
+	}
+	out.Lost, err = pointdev.LostInVolumes(ctx, m.group.Cluster.Calls, m.info)
+	return out, err
+}
+
+// undoName returns an unused name for the snapshot that precedes a restore.
+func (m machine) undoName(ctx context.Context) string {
+	for at := m.group.Proc.Clock.Now().Local(); ; at = at.Add(time.Second) {
+		name := at.Format("before-restore-20060102-150405")
+		if !errors.Is(m.group.CheckPointNameFree(ctx, m.group.Path.ID(), name), api.ErrConflict) {
+			return name
+		}
+	}
+}
+
+// newest returns the machine's newest recovery point.
+func (m machine) newest(ctx context.Context) (*rpc.PointInfo, error) {
+	page, err := cluster.RecoveryPointsBefore(ctx, m.group.Cluster.Calls, m.group.Path.ID(), 0, 1)
+	return append(page.Points, m.info)[0], err
+}

@@ -1,0 +1,74 @@
+package restoremachine
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+
+	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// record is a restore that has begun.
+type record struct {
+	Machine string           `json:"machine"`
+	Target  vmrestore.Target `json:"target"`
+	Point   ident.Point      `json:"point"`
+	Number  uint64           `json:"number"` // of the point
+	Salvage bool             `json:"salvage,omitempty"`
+	Undo    string           `json:"undo,omitempty"`    // name of the snapshot
+	Stamp   string           `json:"stamp"`             // of the images before the restore
+	Written bool             `json:"written,omitempty"` // the images were verified, so the guard may be gone
+}
+
+// ofServer reports that a rescue system writes the disks. The UUID of the target is then that of the group.
+func (r record) ofServer() bool { return r.Target.Libvirt == "" }
+
+func (r record) inPlace() bool { return r.Target.CopyOf == "" }
+
+func (r record) end() string { return strconv.FormatUint(uint64(r.Point.End), 10) }
+
+// command returns the command that restores the same VM to a point.
+func (r record) command(point string) string {
+	if r.inPlace() {
+		return shell.Join("weir", "restore", r.Machine, "--at", point)
+	}
+	return shell.Join("weir", "restore", r.Machine, "--at", point, "--as", r.Target.Name)
+}
+
+func (s *Service) dir() string { return filepath.Join(s.proc.Config.Data, "restores") }
+
+func (s *Service) file(uuid string) recordfile.File {
+	return recordfile.File(filepath.Join(s.dir(), uuid+".json"))
+}
+
+// read returns the record of a domain, or the zero record with an error.
+func (s *Service) read(uuid string) (r record, err error) {
+	object, err := s.file(uuid).Read()
+	if err == nil {
+		err = s.file(uuid).Decode(object, &r)
+	}
+	if err != nil {
+		return record{}, err
+	}
+	return r, nil
+}
+
+func (s *Service) store(r record) error {
+	err := s.proc.Files.MkdirAll(s.dir())
+	if err == nil {
+		err = s.file(r.Target.UUID).Write(s.proc.Files, r)
+	}
+	if err != nil {
+		return fmt.Errorf("recording the restore of machine %s: %w", r.Machine, err)
+	}
+	return nil
+}
+
+func (s *Service) remove(uuid string) {
+	if err := s.file(uuid).Remove(s.proc.Files); err != nil {
+		s.proc.Log.Warn("cannot remove the record of a restore", "file", s.file(uuid), "reason", err)
+	}
+}

@@ -1,0 +1,131 @@
+package restoremachine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+var retryDelays = backoff.Policy{First: time.Second, Max: 5 * time.Minute}
+
+// isFinal reports whether an error will recur until an operator acts.
+func isFinal(err error) bool {
+	return errors.Is(err, api.ErrConflict) || errors.Is(err, api.ErrDiffers) || errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrInvalid)
+}
+
+// work carries out the record of a domain, if there is one.
+func (s *Service) work(ctx context.Context, uuid string) {
+	for delay := time.Duration(0); backoff.Sleep(ctx, delay) == nil; delay = retryDelays.Next(delay) {
+		r, err := s.read(uuid)
+		if errors.Is(err, os.ErrNotExist) {
+			return
+		} else if err != nil {
+			s.proc.Event("error", "machine.restore_failed", fmt.Sprintf("the record of a restore cannot be read: %v. If the VM with the UUID %s is half-restored, "+
+				"it cannot start; repeat its command weir restore", err, uuid))
+			return
+		}
+		if err = s.resume(ctx, r); err == nil {
+			err = s.copyRestored(ctx, r)
+		}
+		switch {
+		case err == nil:
+			s.remove(uuid)
+			return
+		case ctx.Err() != nil:
+			return
+		}
+		s.pause(ctx, r, 0) // the failing rounds then raise an alert
+		if isFinal(err) {
+			problem := api.ProblemOf(s.explainFailure(ctx, r, err))
+			s.proc.EventsOf(r.Machine)("error", "machine.restore_failed", api.Steps(problem.Detail, problem.Action))
+			return
+		}
+		s.proc.Log.Warn("a restore is not complete; retrying", "machine", r.Machine, "reason", err)
+	}
+}
+
+// resume returns nil once the VM is restored and may start. It compares a guarded VM again even if the record says that it was written,
+// because the guard may be that of a later restore or of a failback.
+func (s *Service) resume(ctx context.Context, r record) error {
+	if r.ofServer() {
+		return nil
+	}
+	guarded, err := vmrestore.Guarded(ctx, r.Target)
+	if err != nil || r.Written && !guarded {
+		return err
+	}
+	m, err := s.find(ctx, r.Point.Group.String(), r.end(), describe.RPCPoint(rpc.FromPoint(r.Point)).Digest)
+	if err == nil && r.inPlace() {
+		err = m.checkHere()
+	}
+	if err != nil {
+		return err
+	}
+	unpin, err := s.pin(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer unpin()
+	if plan, err := vmrestore.Inspect(ctx, r.Target, m.point); err != nil {
+		return err
+	} else if plan.Missing { // an operator may have deleted it, or this is the other host of a pair
+		return api.Advise(fmt.Errorf("%w: the restore was interrupted, and libvirt has no such VM", api.ErrNotFound), "%s", api.Step("to create it", r.command(r.end())))
+	}
+	_, err = s.write(ctx, m, r, func(api.Progress) {})
+	return err
+}
+
+// copyRestored resumes the rounds, and waits until the provider has the restored disks.
+func (s *Service) copyRestored(ctx context.Context, r record) error {
+	g, err := s.groups.Find(r.Point.Group.String())
+	if errors.Is(err, api.ErrNotFound) || !r.inPlace() || err == nil && (g.Protector() == nil || g.Shipper == nil) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer g.ExpectRestored(r.Number)()
+	s.pause(ctx, r, 0)
+	if last := s.awaitRound(ctx, g, !r.ofServer()); last != nil {
+		_ = awaitCounted(ctx, g, ident.Seq(last.End)) // the group's status reports a failure
+	}
+	return ctx.Err()
+}
+
+// awaitRound returns the first round that shows a moment after the call, or nil if the protection ends or the group is closed first.
+func (s *Service) awaitRound(ctx context.Context, g *group.Group, request bool) *api.SealedRound {
+	const poll = 250 * time.Millisecond
+	began := s.proc.Clock.Now()
+	if request {
+		if release, err := g.Protector().HoldNewRound(ctx); err == nil { // if the VM is started meanwhile, the protector tries again
+			release()
+		}
+	}
+	for {
+		p, err := s.protections.Protection(g.Name)
+		if p.Last != nil && !p.Last.Moment.Before(began) {
+			return p.Last
+		}
+		if now, _ := s.groups.Find(g.Name); err != nil || p.Ended() || now != g || backoff.Sleep(ctx, poll) != nil {
+			return nil
+		}
+	}
+}
+
+// awaitCounted waits until the point with an end is committed, and is included in the shipper's counters.
+func awaitCounted(ctx context.Context, g *group.Group, end ident.Seq) error {
+	_, err := g.AwaitCommit(ctx, end, func(api.Progress) {})
+	for err == nil && g.Shipper.Status().Head.End < end {
+		err = backoff.Sleep(ctx, 10*time.Millisecond)
+	}
+	return err
+}

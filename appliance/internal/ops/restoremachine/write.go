@@ -1,0 +1,105 @@
+package restoremachine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// pauseTime limits the pause of the rounds, in case the record is lost. After it, the guard makes the rounds fail.
+const pauseTime = 24 * time.Hour
+
+// pause pauses the rounds of a machine that is restored in place, or resumes them if the time is 0.
+func (s *Service) pause(ctx context.Context, r record, d time.Duration) {
+	if _, ok := s.vms.Source(r.Machine); ok && r.inPlace() {
+		if _, err := s.protections.PauseProtection(ctx, r.Machine, api.ProtectionPause{Seconds: d.Seconds()}); err != nil {
+			s.proc.Log.Info("the rounds were not paused or resumed for a restore", "machine", r.Machine, "reason", err)
+		}
+	}
+}
+
+func (s *Service) pin(ctx context.Context, m machine) (unpin func(), err error) {
+	return s.pins.Pin(ctx, "restore of machine "+m.group.Name, m.point.ID)
+}
+
+// write carries out a stored record until the VM may start. The point must be pinned.
+func (s *Service) write(ctx context.Context, m machine, r record, report func(api.Progress)) (vmrestore.Result, error) {
+	s.pause(ctx, r, pauseTime)
+	for i, d := range m.point.Disks {
+		if r.Undo == "" { // otherwise the gateway's copy has what the images have
+			m.point.Disks[i].Near = m.group.Content(d.Volume.GetName())
+		}
+	}
+	result, err := vmrestore.Sync(ctx, r.Target, m.point, vmrestore.Options{Stamp: r.Stamp, Salvage: r.Salvage, Progress: report})
+	if rpc.IsUnreachable(err) || rpc.IsTimeout(err) {
+		return result, apierr.FromCluster(err)
+	} else if err != nil {
+		return result, err
+	}
+	report(api.Progress{What: "allowing VM " + r.Target.Name + " to start"})
+	if err := s.release(ctx, m, r); err != nil {
+		return result, err
+	}
+	level, text := "info", fmt.Sprintf("VM %s was restored to %s of machine %s, and %s were written", r.Target.Name, cluster.PointLabel(m.info), r.Machine,
+		humanize.IBytes(uint64(result.Written)))
+	if len(result.Lost) > 0 {
+		level, text = "warning", text+"; it has zeroes in place of "+result.Lost.Text()
+	}
+	if r.Undo != "" {
+		text += "; to undo it, run: " + r.command(r.Undo)
+	}
+	m.group.Event(level, "machine.restored", text)
+	return result, nil
+}
+
+func (s *Service) release(ctx context.Context, m machine, r record) error {
+	if r.inPlace() {
+		if err := m.refresh(ctx); err != nil {
+			return err
+		}
+		if err := m.checkHere(); err != nil {
+			return err
+		}
+		if err := s.vms.NoteRestored(r.Machine); err != nil {
+			return err
+		}
+	}
+	r.Written = true
+	if err := s.store(r); err != nil {
+		return err
+	}
+	return vmrestore.Release(ctx, r.Target)
+}
+
+// explainFailure adds the state of the VM to an error of write. If the VM is unchanged, it ends the restore.
+func (s *Service) explainFailure(ctx context.Context, r record, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cluster.CallTimeout)
+	defer cancel()
+	guarded, err := vmrestore.Guarded(ctx, r.Target)
+	stored, _ := s.read(r.Target.UUID)
+	switch {
+	case err == nil && !guarded && stored.Written:
+		return fmt.Errorf("%w; VM %s was restored all the same", cause, r.Target.Name)
+	case err == nil && !guarded:
+		s.pause(ctx, r, 0)
+		s.remove(r.Target.UUID)
+		return fmt.Errorf("VM %s was not restored: %w", r.Target.Name, cause)
+	}
+	advice := api.Step("the gateway tries to finish the restore by itself; to follow or repeat it", r.command(r.end()))
+	if isFinal(cause) {
+		advice = api.Step(cmp.Or(api.ProblemOf(cause).Action, "remove the cause")+"\nto finish the restore", r.command(r.end()))
+	}
+	if r.Undo != "" {
+		advice = api.Steps(advice, api.Step("to return to the state before it", r.command(r.Undo)))
+	}
+	return api.Advise(fmt.Errorf("the restore of VM %s is not complete, and a half-written VM cannot start: %w", r.Target.Name, cause), "%s", advice)
+}

@@ -1,0 +1,2 @@
+// Package restore implements weir restore.
+package restore

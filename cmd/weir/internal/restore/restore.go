@@ -1,0 +1,137 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/config/pointtime"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+// command holds the flags of weir restore.
+type command struct {
+	remote  cli.Remote
+	request api.MachineRestore
+	at      string
+	disks   []string // NAME=DEVICE
+	yes     bool
+}
+
+// Command returns weir restore.
+func Command() *cobra.Command {
+	r := &command{}
+	c := &cobra.Command{
+		Use: "restore MACHINE --at POINT", Short: "Put a protected VM or server back to a recovery point or a time", Args: cobra.ExactArgs(1),
+		Long: "Run it at the machine's own gateway. It shows what it will do, and asks first. It saves the VM's present state as a snapshot\n" +
+			"for 30 days, and then writes the differences into the VM's own images. A deleted VM is created again. The VM cannot start\n" +
+			"until the restore is complete, and stays shut off afterwards. Its protection continues.\n\n" +
+			"For a physical server, boot a rescue system, and run the command there with --disk for each disk to overwrite.\n\n" +
+			"POINT is a snapshot's name, a point's END, latest, or a time, which selects the newest point that is not after it:\n" + pointtime.Forms + ".",
+		Example: "  weir restore web --at \"yesterday 18:00\" --stop\n  weir restore web --at before-upgrade --as web-old\n" +
+			"  weir restore db --at latest --disk sda=/dev/sda",
+		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
+	}
+	c.RunE = cli.Call(&r.remote, r.run, r.show)
+	f, in := c.Flags(), &r.request
+	f.StringVar(&r.at, "at", "", "the recovery `POINT`")
+	f.BoolVar(&in.Stop, "stop", false, "shut the VM down if it runs, and power it off if that takes more than a minute")
+	f.StringVar(&in.As, "as", "", "leave the VM as it is, and create a VM with this `NAME` and its network unplugged")
+	f.StringVar(&in.Directory, "dir", "", "`DIR` for new images (default: that of the VM's first disk, or else libvirt's pool default)")
+	f.StringArrayVar(&r.disks, "disk", nil, "in a rescue system: write a disk of the server to a device of this computer, as `NAME=DEVICE`; repeatable")
+	f.BoolVar(&in.NoUndo, "no-undo", false, "do not save the present state; whatever is in no recovery point yet is lost")
+	f.BoolVar(&in.Salvage, "salvage", false, "write zeroes in place of the blocks that the point has lost, and list them")
+	f.BoolVar(&in.DryRun, "dry-run", false, "only show what would be done")
+	f.BoolVar(&r.yes, "yes", false, "do not ask")
+	return cli.WithRemoteFlags(&r.remote, c)
+}
+
+func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out api.MachineRestored, err error) {
+	if r.at == "" {
+		return out, api.Advise(fmt.Errorf("%w: give a time, a point or a snapshot with --at", exit.ErrUsage), "to see the points, run: weir snapshot list")
+	}
+	point, err := findPoint(c.Context(), d, args[0], r.at)
+	if err != nil {
+		return out, err
+	}
+	in := calls.RestoreMachineIn{OfMachine: calls.OfMachine{Machine: args[0]}, Rescue: len(r.disks) > 0, Body: r.request}
+	in.Body.Point, in.Body.Digest = strconv.FormatUint(point.Point.End, 10), point.Point.Digest
+	preview := in
+	preview.Body.DryRun = true
+	plan, err := client.Follow(c.Context(), d, calls.RestoreMachine, preview, nil)
+	if err != nil {
+		return out, err
+	}
+	if in.Rescue {
+		return r.rescue(c, d, in, point, plan)
+	}
+	if err := r.confirm(c, plan); err != nil || r.request.DryRun {
+		return plan, err
+	}
+	bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
+	defer bar.Close()
+	out, err = client.Follow(c.Context(), d, calls.RestoreMachine, in, bar.Report)
+	if err != nil && !errors.As(err, new(*api.Problem)) { // the gateway has not answered
+		err = api.Advise(err, "the gateway finishes a restore that has begun to write, and the VM cannot start until then. To follow it, repeat the command; "+
+			"to see the outcome, run: weir events")
+	}
+	return out, err
+}
+
+// findPoint tries at as a name or an end, and then as a time.
+func findPoint(ctx context.Context, d *client.Client, machine, at string) (api.Snapshot, error) {
+	point, notFound := d.Snapshot(ctx, machine, at)
+	if !errors.Is(notFound, api.ErrNotFound) {
+		return point, notFound
+	}
+	st, err := d.Status(ctx)
+	if err != nil {
+		return point, err
+	}
+	when, err := lookup.Time(st, at)
+	if errors.Is(err, pointtime.ErrNoTime) {
+		return point, api.Advise(notFound, "to see the machines of this gateway and their points, run: weir snapshot list")
+	} else if err != nil {
+		return point, err
+	}
+	return client.Do(ctx, d, calls.GetSnapshotAt, calls.GetSnapshotAtIn{Group: machine, Time: when})
+}
+
+// confirm shows the plan, and returns nil if the user agrees. A dry run shows it as its result instead.
+func (r *command) confirm(c *cobra.Command, plan api.MachineRestored) error {
+	if r.request.DryRun {
+		return nil
+	}
+	if !r.remote.JSON {
+		if err := output.Text(c.OutOrStdout(), func(p *output.Printer) { r.show(p, plan) }); err != nil {
+			return err
+		}
+	}
+	switch {
+	case plan.Running && !r.request.Stop:
+		return api.Advise(fmt.Errorf("%w: VM %s is running, and was not changed", api.ErrConflict, plan.Domain), "shut it down, or add --stop")
+	case r.yes:
+	case r.remote.JSON || !atTerminal(c):
+		return api.Advise(fmt.Errorf("%w: nothing was changed, because there is no terminal at which to ask", exit.ErrUsage), "to restore without the question, add --yes")
+	case !cli.Confirmed(c, "Restore it?"):
+		return errors.New("the restore was not confirmed, and nothing was changed")
+	}
+	return nil
+}
+
+func atTerminal(c *cobra.Command) bool {
+	in, _ := c.InOrStdin().(*os.File)
+	out, _ := c.ErrOrStderr().(*os.File)
+	return isatty.IsTerminal(in.Fd()) && isatty.IsTerminal(out.Fd())
+}
