@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect/remote"
 	"github.com/weirstor/weir/appliance/protect/server/freeze"
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/appliance/protect/server/prepare"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -167,6 +168,8 @@ type Removed struct {
 	Machine string `json:"machine,omitempty"` // empty if no agent was installed
 	Copy    bool   `json:"copy,omitempty"`    // this machine is a copy, so the protection of the original continues
 	Warning string `json:"warning,omitempty"` // why the gateway was not informed
+
+	Prepared bool `json:"prepared,omitempty"` // the files of Prepare remain
 }
 
 // Remove stops the agent, removes everything that it has put on the server, and stops the protection at the gateway if it can.
@@ -180,7 +183,7 @@ func Remove(ctx context.Context) (Removed, error) {
 
 func remove(ctx context.Context, h host.Host) (Removed, error) {
 	in, unreadable := load(h)
-	out := Removed{Machine: in.Machine, Copy: unreadable == nil && in.Identity != h.Identity()}
+	out := Removed{Machine: in.Machine, Copy: unreadable == nil && in.Identity != h.Identity(), Prepared: prepare.Inspect(h, nil).Installed}
 	if hasUnit(h) {
 		if err := systemctl(ctx, h, "stop", Unit); err != nil {
 			return out, err

@@ -1,11 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
@@ -20,6 +20,7 @@ type Report struct {
 	SelfTest []string     `json:"self_test"` // the file systems in which a test write was marked
 	Firmware api.Firmware `json:"firmware"`
 	Bus      api.DiskBus  `json:"bus,omitempty"` // for the disks of the copy
+	Prepared bool         `json:"prepared,omitempty"`
 	Disks    []DiskReport `json:"disks"`
 	Warnings []string     `json:"warnings"`
 
@@ -106,23 +107,12 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 	if err != nil {
 		return r, nil, err
 	}
-	r.Bus, r.Warnings = api.BusVirtio, inv.gaps(r.selection, disks)
+	r.Warnings = inv.gaps(r.selection, disks)
 	if !tracker.NestingVerified(r.Kernel) {
 		r.Warnings = append(r.Warnings, "This kernel is newer than those that Weir has verified. Whenever it may have skipped the tracking of a write, "+
 			"the agent reads all disks again, which can delay the recovery points of a busy server.")
 	}
-	boot := host.BootDisk(inv.mounts)
-	switch {
-	case !slices.ContainsFunc(disks, func(d host.Disk) bool { return d.Device == boot }):
-		r.Warnings = append(r.Warnings, "The boot disk is not among the protected disks, so the copy cannot boot.")
-	case runtime.GOARCH != "amd64":
-		r.Warnings = append(r.Warnings, "Weir defines virtual machines only for x86-64. To boot the copy, you must define its machine yourself.")
-	default:
-		var warning string
-		if r.Bus, warning = h.Bus(ctx, boot); warning != "" {
-			r.Warnings = append(r.Warnings, warning)
-		}
-		r.Warnings = append(r.Warnings, h.BootWarnings()...)
-	}
+	plan := inv.planCopy(ctx, h, disks, new(listings))
+	r.Bus, r.Prepared, r.Warnings = cmp.Or(plan.bus, api.BusVirtio), plan.preparation.Installed, append(r.Warnings, plan.warnings...)
 	return r, disks, nil
 }

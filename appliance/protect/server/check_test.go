@@ -33,7 +33,7 @@ func TestReportAndDefinition(t *testing.T) {
 	if got := fmt.Sprint(inv.writableMounts(disks), inv.mounts[0].Start, inv.mounts[1].Start); got != "[/ /srv/my data] 1048576 -1" {
 		t.Errorf("mounts to freeze, and their offsets: %s", got)
 	}
-	def := inv.definition(s.Host, installation{Settings: Settings{Machine: "db"}, Bus: api.BusSATA, selection: r.selection}, disks)
+	def := inv.definition(s.Host, installation{Settings: Settings{Machine: "db"}, Bus: api.BusSATA, selection: r.selection}, disks, copyPlan{})
 	s.must(machinedef.Validate(def))
 	want := api.MachineDefinition{CPUs: 2, MemoryBytes: 7936 << 20, Firmware: api.FirmwareBIOS, OS: api.GuestLinux,
 		Disks: []api.MachineDisk{{Volume: "db-nvme0n1", Bus: api.BusSCSI, BlockSize: 4096}, {Volume: "db-sda", Bus: api.BusSATA, Boot: 1, BlockSize: 512}},
@@ -54,7 +54,7 @@ func TestBootWarnings(t *testing.T) {
 	}{
 		{nil, api.BusSATA, ""},
 		{[]string{"boot/initrd.img-6.1.0", "a/virtio_pci.ko\na/virtio_blk.ko.zst"}, api.BusVirtio, ""},
-		{[]string{"boot/initrd.img-6.1.0", "a/megaraid_sas.ko", "etc/initramfs-tools/modules", ""}, api.BusVirtio, "update-initramfs -u"},
+		{[]string{"boot/initrd.img-6.1.0", "a/megaraid_sas.ko", "etc/initramfs-tools/modules", ""}, api.BusVirtio, "weir protect server --prepare"},
 		{[]string{"usr/bin/lsinitramfs", "#!/bin/sh\nexit 1"}, api.BusVirtio, "could not be listed"},
 		{[]string{"etc/fstab", "/dev/sda1 / ext4"}, api.BusSATA, "/etc/fstab names /dev/sda1,"},
 		{[]string{"proc/cmdline", "root=/dev/nvme0n1p2 ro"}, api.BusSATA, "command line names /dev/nvme0n1p2,"},

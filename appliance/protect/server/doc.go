@@ -2,6 +2,7 @@
 // reaches its gateway over TLS with a token that is valid for this machine only.
 //
 //	host     finds the disks, the mounts and the hardware, and what would keep a copy from booting
+//	prepare  adds the files with which a copy boots and keeps its device names
 //	marks    the bitmaps that the agent shares with the kernel
 //	tracker  the eBPF programs that mark writes
 //	pass     copies the marked chunks, and decides when the copy is consistent

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/protect/server/host"
 )
 
@@ -159,20 +158,4 @@ func (inv inventory) gaps(s selection, disks []host.Disk) (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// definition returns the server as a virtual machine.
-func (inv inventory) definition(h host.Host, in installation, disks []host.Disk) api.MachineDefinition {
-	def := h.Hardware()
-	for i, d := range disks[:min(len(disks), machinedef.DisksMax)] {
-		disk := api.MachineDisk{Volume: api.MachineVolume(in.Machine, in.Disks[i].Name), Bus: in.Bus, BlockSize: d.BlockSize}
-		if d.BlockSize != 512 && in.Bus == api.BusSATA {
-			disk.Bus = api.BusSCSI
-		}
-		if d.Device == host.BootDisk(inv.mounts) {
-			disk.Boot = 1
-		}
-		def.Disks = append(def.Disks, disk)
-	}
-	return def
 }

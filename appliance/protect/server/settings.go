@@ -40,7 +40,7 @@ type installation struct {
 	Version int `json:"version"`
 	Settings
 	Identity string      `json:"identity"` // of the server; it differs in a copy
-	Bus      api.DiskBus `json:"bus"`
+	Bus      api.DiskBus `json:"bus"`      // as the check chose it; it applies while the initramfs cannot be listed
 	selection
 }
 

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/server/freeze"
 	"github.com/weirstor/weir/appliance/protect/server/host"
@@ -38,6 +37,7 @@ type source struct {
 	log  *slog.Logger
 
 	definition api.MachineDefinition // from the latest Describe
+	listings   listings
 
 	// These fields are set together, by the first Describe and whenever the disks have changed.
 	disks   []host.Disk
@@ -73,7 +73,7 @@ func (s *source) followDisks() error {
 }
 
 // Describe implements protect.Source.
-func (s *source) Describe(context.Context) (protect.Machine, error) {
+func (s *source) Describe(ctx context.Context) (protect.Machine, error) {
 	if err := s.followDisks(); err != nil {
 		return protect.Machine{}, err
 	}
@@ -86,8 +86,11 @@ func (s *source) Describe(context.Context) (protect.Machine, error) {
 			return protect.Machine{}, err
 		}
 	}
-	s.definition = inv.definition(s.host, s.installation, disks)
-	s.definition.Warnings = machinedef.LimitWarnings(s.host.BootWarnings())
+	plan := inv.planCopy(ctx, s.host, disks, &s.listings)
+	if err := plan.preparation.Refresh(); err != nil {
+		plan.warnings = append(plan.warnings, fmt.Sprintf("The copy may not keep the names of its disks and interfaces: %v.", err))
+	}
+	s.definition = inv.definition(s.host, s.installation, disks, plan)
 	m := protect.Machine{Identity: s.Identity, Warnings: inv.gaps(s.selection, disks)}
 	for i, d := range disks {
 		m.Disks = append(m.Disks, api.SourceDisk{Name: s.Disks[i].Name, Size: d.Size, BlockSize: d.BlockSize})

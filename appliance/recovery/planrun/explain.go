@@ -31,7 +31,8 @@ type observation struct {
 	firmware  api.Firmware
 	bytesRead int64
 	readKnown bool
-	agent     bool // the guest agent answers
+	agent     bool     // the guest agent answers
+	warnings  []string // of the definition
 
 	// Only in a drill:
 	silent     bool // the machine has a NIC, and has not sent a frame
@@ -43,7 +44,7 @@ type observation struct {
 func (m *machine) observe(ctx context.Context, pingAgent bool) observation {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
-	o := observation{firmware: m.prepared.Definition.Firmware, outside: m.outside()}
+	o := observation{firmware: m.prepared.Definition.Firmware, warnings: m.prepared.Definition.Warnings, outside: m.outside()}
 	o.state, o.stateErr = m.domain.State(ctx)
 	if read, err := m.domain.BytesRead(ctx); err == nil {
 		o.bytesRead, o.readKnown = read, true
@@ -78,10 +79,10 @@ func explain(m api.RunMachine, o observation) string {
 		return "It was paused at the hypervisor."
 	case !o.agent && o.readKnown && o.bytesRead < bootBytesMin:
 		return fmt.Sprintf("It did not boot: it read only %s from its disks, so no operating system was loaded. "+
-			"Check the boot loader, the boot order, and whether the firmware %s is right.", size(o.bytesRead), o.firmware)
+			"Check the boot loader, the boot order, and whether the firmware %s is right.", size(o.bytesRead), o.firmware) + o.sourceWarnings()
 	case !o.agent && o.silent:
 		return fmt.Sprintf("It did not finish booting: it read %s from its disks, but sent nothing on the network, and no guest agent answers. "+
-			"The guest may lack a driver for its disks or its network interfaces.", size(o.bytesRead))
+			"The guest may lack a driver for its disks or its network interfaces.", size(o.bytesRead)) + o.sourceWarnings()
 	}
 	var text []string
 	for _, r := range m.Results {
@@ -89,6 +90,7 @@ func explain(m api.RunMachine, o observation) string {
 			text = append(text, fmt.Sprintf("The check %q did not pass within %s: %s.", r.Check, seconds(m.WithinSeconds), strings.TrimSuffix(r.Detail, ".")))
 		}
 	}
+	unreachable := !o.agent && len(o.addresses) == 0
 	for i, c := range m.Checks {
 		target, err := netip.ParseAddrPort(c.Argument)
 		if c.Kind != api.CheckPort || err != nil || m.Results[i].Passed || slices.Contains(o.addresses, target.Addr()) {
@@ -99,6 +101,7 @@ func explain(m api.RunMachine, o observation) string {
 		} else if len(o.addresses) > 0 {
 			text = append(text, fmt.Sprintf("It used %s, and not %s.", firstFew(o.addresses), target.Addr()))
 		}
+		unreachable = true
 		break
 	}
 	switch {
@@ -108,7 +111,18 @@ func explain(m api.RunMachine, o observation) string {
 	default:
 		text = append(text, fmt.Sprintf("It tried to reach %s, which no machine in the plan provides.", firstFew(o.outside)))
 	}
+	if unreachable {
+		return strings.Join(text, " ") + o.sourceWarnings()
+	}
 	return strings.Join(text, " ")
+}
+
+// sourceWarnings returns the sentences to append for a machine that has not booted, or lacks its address.
+func (o observation) sourceWarnings() string {
+	if len(o.warnings) == 0 {
+		return ""
+	}
+	return " Its source had warned: " + printable(strings.Join(o.warnings, " "), maxErrorText)
 }
 
 func firstFew[T string | netip.Addr](items []T) string {

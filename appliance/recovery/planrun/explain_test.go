@@ -23,6 +23,8 @@ func TestExplain(t *testing.T) {
 		{observation{readKnown: true, bytesRead: 20 << 20, silent: true}, "It did not finish booting: it read 20 MiB from its disks, but sent nothing on the network, " +
 			"and no guest agent answers. The guest may lack a driver for its disks or its network interfaces."},
 		{observation{agent: true, silent: true}, check + " It sent nothing on the network, so its interface is probably not configured."},
+		{observation{addresses: wrong, warnings: []string{"One.", "Two."}}, check + " It used 10.0.30.12, and not 10.0.30.11. Its source had warned: One. Two"},
+		{observation{addresses: right, warnings: []string{"One."}}, check},
 		{observation{addresses: wrong}, check + " It used 10.0.30.12, and not 10.0.30.11."},
 		{observation{addresses: right, outside: []string{"a", "b", "c", "d"}}, check + " It tried to reach a, b, c and 1 more, which no machine in the plan provides."},
 		{observation{outside: []string{"a"}, laterSteps: true}, check + " It tried to reach a, which no machine in this step or an earlier one provides."},

@@ -1,12 +1,8 @@
 package host
 
 import (
-	"cmp"
 	"fmt"
-	"net"
 	"os"
-	"path/filepath"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
@@ -26,14 +22,8 @@ func (h Host) Hardware() api.MachineDefinition {
 		Firmware:    h.firmware(),
 		OS:          api.GuestLinux,
 	}
-	for _, device := range h.glob("/sys/class/net/*/device") {
-		dir := filepath.Dir(device)
-		mac, err := net.ParseMAC(cmp.Or(h.text(dir, "bonding_slave/perm_hwaddr"), h.text(dir, "address")))
-		if err != nil || len(mac) != 6 || mac[0]&1 == 1 || len(d.NICs) == machinedef.NICsMax ||
-			slices.ContainsFunc(d.NICs, func(n api.MachineNIC) bool { return n.MAC == mac.String() }) {
-			continue
-		}
-		d.NICs = append(d.NICs, api.MachineNIC{MAC: mac.String(), Model: api.NICVirtio, Network: filepath.Base(dir)})
+	for _, c := range h.Cards() {
+		d.NICs = append(d.NICs, api.MachineNIC{MAC: c.MAC, Model: api.NICVirtio, Network: c.Name})
 	}
 	return d
 }

@@ -49,8 +49,11 @@ func (h Host) resolve(parts ...string) string {
 // Identity returns a value that differs between this server and a copy of its disks that runs elsewhere. If the firmware has no
 // system UUID, it only distinguishes installations.
 func (h Host) Identity() string {
-	return strings.ToLower(cmp.Or(h.text("/sys/class/dmi/id/product_uuid"), h.text("/etc/machine-id"), "unknown"))
+	return strings.ToLower(cmp.Or(h.SystemUUID(), h.text("/etc/machine-id"), "unknown"))
 }
+
+// SystemUUID returns the firmware's system UUID as the kernel prints it, or "".
+func (h Host) SystemUUID() string { return h.text("/sys/class/dmi/id/product_uuid") }
 
 // HasSystemd reports whether systemd is the server's service manager.
 func (h Host) HasSystemd() bool { return h.has("/run/systemd/system") }

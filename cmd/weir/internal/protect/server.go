@@ -22,6 +22,7 @@ type serverFlags struct {
 	disks                             []string
 	tokenFile, ca                     string
 	check, remove, run, thaw, freezer bool
+	prepare, unprepare                bool
 	verbose, json                     bool
 }
 
@@ -32,7 +33,8 @@ func serverCommand() *cobra.Command {
 		Long: "Run this as root on the server. It installs an agent that copies the server's disks to a gateway while the server keeps running.\n" +
 			"To get the complete command, run weir protect enroll NAME at the gateway. Run it again to change a setting or to add a disk;\n" +
 			"the settings that you leave out are kept.",
-		Example: "  weir protect server --check\n  weir protect server db --gateway https://gateway:8480 --token-file token --ca ca.crt\n" +
+		Example: "  weir protect server --check\n  weir protect server --prepare\n" +
+			"  weir protect server db --gateway https://gateway:8480 --token-file token --ca ca.crt\n" +
 			"  weir protect server db --max-pause 1s\n  weir protect server --remove",
 		ValidArgsFunction: cobra.NoFileCompletions}
 	s := c.Flags()
@@ -45,6 +47,8 @@ func serverCommand() *cobra.Command {
 	s.DurationVar(&f.given.MaxPause, "max-pause", 0, "permit freezing the file systems for up to `TIME` when the server is too busy for a consistent copy")
 	s.DurationVar(&f.given.CompareEvery, "compare-every", server.DefaultCompareEvery, "`TIME` within which all data is compared with the copy")
 	s.BoolVar(&f.check, "check", false, "only report whether the kernel and the disks are suitable, and whether a copy would boot")
+	s.BoolVar(&f.prepare, "prepare", false, "add the drivers and rules with which a copy boots and keeps its addresses; this may rebuild the initramfs")
+	s.BoolVar(&f.unprepare, "unprepare", false, "undo --prepare")
 	s.BoolVar(&f.remove, "remove", false, "stop the protection, and remove the agent from this server")
 	s.BoolVar(&f.run, "run", false, "run the agent in the foreground with the stored settings, as its systemd unit does")
 	s.BoolVar(&f.verbose, "verbose", false, "with --run, log every round")
@@ -52,7 +56,7 @@ func serverCommand() *cobra.Command {
 	s.BoolVar(&f.freezer, "freezer", false, "be the process that freezes for the agent")
 	s.Lookup("freezer").Hidden = true
 	s.BoolVar(&f.json, "json", false, "print JSON")
-	c.MarkFlagsMutuallyExclusive("check", "remove", "run", "thaw", "freezer")
+	c.MarkFlagsMutuallyExclusive("check", "prepare", "unprepare", "remove", "run", "thaw", "freezer")
 	c.MarkFlagsMutuallyExclusive("fingerprint", "ca")
 	return c
 }
@@ -61,6 +65,11 @@ func (f *serverFlags) checkArgs(c *cobra.Command, args []string) error {
 	switch {
 	case f.check: // so that --check can be added to a complete command
 		return cobra.MaximumNArgs(1)(c, args)
+	case f.prepare || f.unprepare:
+		if len(args) > 0 {
+			return errors.New("--prepare and --unprepare take no NAME, because they do not change the protection; run them as separate commands")
+		}
+		return nil
 	case f.remove || f.run || f.thaw || f.freezer:
 		if len(args) > 0 {
 			return errors.New("--remove, --run and --thaw take no NAME, because a server has one agent")
@@ -89,6 +98,18 @@ func (f *serverFlags) execute(c *cobra.Command, args []string) error {
 			return err
 		}
 		return output.Print(c, f.json, removed, func(p *output.Printer) { showRemoved(p, removed) })
+	case f.prepare:
+		prepared, err := server.Prepare(ctx, f.disks, c.ErrOrStderr())
+		if err != nil {
+			return err
+		}
+		return output.Print(c, f.json, prepared, func(p *output.Printer) { showPrepared(p, prepared) })
+	case f.unprepare:
+		undone, err := server.Unprepare(ctx)
+		if err != nil {
+			return err
+		}
+		return output.Print(c, f.json, undone, func(p *output.Printer) { showUnprepared(p, undone) })
 	case f.check:
 		report, err := server.Check(ctx, f.disks)
 		if err != nil {

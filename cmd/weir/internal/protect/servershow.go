@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/appliance/protect/server"
+	"github.com/weirstor/weir/appliance/protect/server/prepare"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -16,6 +17,9 @@ func showReport(p *output.Printer, r server.Report) {
 	}
 	if r.Bus != "" {
 		p.Line("the copy\tboots with %s firmware and %s disks", r.Firmware, r.Bus)
+	}
+	if r.Prepared {
+		p.Row("prepared", "yes")
 	}
 	p.Line("")
 	p.Row("DISK", "SIZE", "MOUNTS", "PROTECTED")
@@ -55,4 +59,41 @@ func showRemoved(p *output.Printer, r server.Removed) {
 	default:
 		p.Line("The agent is removed, and machine %s is no longer protected. Its recovery points and standby disks are kept.", r.Machine)
 	}
+	if r.Prepared && !r.Copy {
+		p.Line("The files that let a copy boot remain. To remove them too, run:\n  weir protect server --unprepare")
+	}
+}
+
+func showPrepared(p *output.Printer, r server.Prepared) {
+	for _, path := range r.Files {
+		p.Row("installed", path)
+	}
+	for _, image := range r.Rebuilt {
+		p.Line("rebuilt\t%s; the original is %s", image.Path, image.Original)
+	}
+	p.Line("")
+	p.Row("NAME", "IN THE COPY")
+	for _, d := range r.Disks {
+		p.Row(d.Name, "the virtio disk with the serial number "+d.Serial)
+	}
+	for _, c := range r.Cards {
+		p.Row(c.Name, "the virtio card with the address "+c.MAC)
+	}
+	for _, w := range r.Warnings {
+		p.Line("\nWarning: %s", w)
+	}
+	p.Line("\nThis server is prepared. Recovery points from before now are not. To undo it, run:\n  weir protect server --unprepare")
+}
+
+func showUnprepared(p *output.Printer, r prepare.Undone) {
+	for _, path := range r.Removed {
+		p.Row("removed", path)
+	}
+	for _, path := range r.Restored {
+		p.Row("restored", path)
+	}
+	for _, path := range r.Kept {
+		p.Line("kept\t%s; what was added to it does no harm, and its next rebuild drops it", path)
+	}
+	p.Line("This server is not prepared.")
 }
