@@ -3,6 +3,7 @@ package hostconfig
 import (
 	"fmt"
 	"html"
+	"strings"
 
 	"libvirt.org/go/libvirtxml"
 
@@ -98,12 +99,36 @@ func (m *Machine) machineType() string {
 	return "pc"
 }
 
+var targetPrefixes = map[api.DiskBus]string{api.BusVirtio: "vd", api.BusSCSI: "sd", api.BusSATA: "sd", api.BusIDE: "hd"}
+
+// targetIndexes numbers the target names of disks. A VM is protected by these names, so if all volumes end with one, as web-vda and
+// web-vdc do, the names are kept, unless that would change the order of the disks.
+func targetIndexes(disks []machinedef.Disk) []int {
+	var counted, named []int
+	count, next := map[string]int{}, map[string]int{}
+	for _, d := range disks {
+		prefix, limit := targetPrefixes[d.Bus], machinedef.DisksMax
+		if d.Bus == api.BusIDE {
+			limit = 4
+		}
+		counted = append(counted, count[prefix])
+		count[prefix]++
+		for n := next[prefix]; n < limit; n++ {
+			if strings.HasSuffix(d.Volume, "-"+prefix+driveLetters(n)) {
+				named, next[prefix] = append(named, n), n+1
+			}
+		}
+	}
+	if len(named) == len(disks) {
+		return named
+	}
+	return counted
+}
+
 func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
-	prefixes := map[api.DiskBus]string{api.BusVirtio: "vd", api.BusSCSI: "sd", api.BusSATA: "sd", api.BusIDE: "hd"}
-	used, boot := map[string]int{}, machinedef.BootOrder(m.Definition)
+	targets, boot := targetIndexes(m.Definition.Disks), machinedef.BootOrder(m.Definition)
 	for i, d := range m.Definition.Disks {
-		prefix := prefixes[d.Bus]
-		x := newDiskXML(d, m.Disks[d.Volume], prefix+driveLetters(used[prefix]))
+		x := newDiskXML(d, m.Disks[d.Volume], targetPrefixes[d.Bus]+driveLetters(targets[i]))
 		if m.OverlayDir != "" {
 			x.Source, x.Driver.Type = newSourceXML(Disk{File, m.overlayPath(i)}), "qcow2"
 		}
@@ -114,11 +139,10 @@ func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 			x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(boot[i])}
 		}
 		// libvirt puts seven names on each SCSI controller, and would add a missing one with a model that few guests can drive.
-		for d.Bus == api.BusSCSI && len(devices.Controllers) <= used[prefix]/7 {
+		for d.Bus == api.BusSCSI && len(devices.Controllers) <= targets[i]/7 {
 			index := uint(len(devices.Controllers))
 			devices.Controllers = append(devices.Controllers, libvirtxml.DomainController{Type: "scsi", Index: &index, Model: "virtio-scsi"})
 		}
-		used[prefix]++
 		devices.Disks = append(devices.Disks, x)
 	}
 }
