@@ -64,7 +64,10 @@ func Check(ctx context.Context, paths []string) (Report, error) {
 	}
 	t, tested, err := attach(h, disks, inv.mounts)
 	if errors.Is(err, tracker.ErrUnsupported) {
-		return r, api.Advise(fmt.Errorf("%w: %w", api.ErrUnsupported, err), "install Linux 5.15 or later with BTF; or "+alternative)
+		for i := range r.Disks {
+			r.Disks[i].Protected = false
+		}
+		return r, api.Advise(fmt.Errorf("%w: %w", host.ErrUnsupported, err), "install a kernel as new as that of Debian 12, Ubuntu 22.04 or RHEL 9; or "+alternative)
 	} else if err != nil {
 		return r, err
 	}

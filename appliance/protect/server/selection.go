@@ -55,7 +55,7 @@ func inspect(h host.Host) (inventory, error) {
 }
 
 func refusal(d host.Disk) error {
-	return api.Advise(fmt.Errorf("%w: disk %s cannot be protected, because %s", api.ErrUnsupported, d.Device, d.Refusal),
+	return api.Advise(fmt.Errorf("%w: disk %s cannot be protected, because %s", host.ErrUnsupported, d.Device, d.Refusal),
 		"name only the other disks with --disk, or "+alternative)
 }
 
@@ -73,7 +73,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 				return selection{}, api.Advise(fmt.Errorf("%w: %s is not a whole disk", api.ErrInvalid, path),
 					"name the disks that hold it: --disk /dev/%s", strings.Join(below, " --disk /dev/"))
 			}
-			return selection{}, api.Advise(fmt.Errorf("%w: %s is not a physical or hypervisor disk", api.ErrUnsupported, path), alternative)
+			return selection{}, api.Advise(fmt.Errorf("%w: %s is not a physical or hypervisor disk", host.ErrUnsupported, path), alternative)
 		}
 		named = append(named, device)
 	}
@@ -101,7 +101,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 		}
 	}
 	if len(s.Disks) == 0 {
-		return selection{}, api.Advise(fmt.Errorf("%w: this server has no disk that is protected by default", api.ErrUnsupported),
+		return selection{}, api.Advise(fmt.Errorf("%w: this server has no disk that is protected by default", host.ErrUnsupported),
 			"name its disks with --disk, or "+alternative)
 	}
 	return inv.locate(h, s), nil

@@ -65,7 +65,13 @@ const hookText = "#!/bin/sh\n" + notice + `[ "$1" = prereqs ] && exit 0
 exit 0
 `
 
-const dracutText = notice + `add_drivers+=" virtio_pci virtio_blk "
+// dracutText names only drivers that the kernel has. After a missing one, dracut skips the rest of add_drivers and still succeeds, so the
+// server could lose the driver of its own disk.
+const dracutText = notice + `for weir_driver in virtio_pci virtio_blk; do
+	if modinfo -k "${kernel:-$(uname -r)}" $weir_driver >/dev/null 2>&1; then
+		add_drivers+=" $weir_driver "
+	fi
+done
 install_optional_items+=" ` + rulesFile + ` "
 `
 
@@ -92,7 +98,7 @@ var errBusy = fmt.Errorf("%w: another process is changing the preparation of thi
 func lock(h host.Host) (*os.File, error) {
 	f, err := os.Open(h.Path("/etc/udev"))
 	if err != nil {
-		return nil, fmt.Errorf("%w: only a server with udev can be prepared: %v", api.ErrUnsupported, err)
+		return nil, fmt.Errorf("%w: only a server with udev can be prepared: %v", host.ErrUnsupported, err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close() // it was only read

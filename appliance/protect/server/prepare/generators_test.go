@@ -130,7 +130,7 @@ func (g generator) test(c chroot) {
 	c.sh("echo files=$(ls -A /boot/weir-original | wc -l)", "files=2")
 	unchanged("/apply", succeeded, "Rebuilt:[]")
 
-	// A kernel update gets the drivers, and succeeds even if one of them and the rules are missing.
+	// If a driver and the rules are missing, a kernel update still succeeds, and gets the drivers that are listed after that one.
 	c.sh("cp -a /update/. /; find /lib/modules/$new -name virtio_pci.ko -delete; depmod $new; mv "+rulesFile+" /rules; k=$new; "+g.build+
 		"; mv /rules "+rulesFile+"; "+g.list+" /boot/initrd.img-$new; rm /boot/*$new", "virtio_blk.ko")
 

@@ -139,7 +139,7 @@ func (r *rebuild) generate(ctx context.Context) error {
 		name, option = "mkinitramfs", "-o"
 	}
 	if r.host.Program(name) == "" {
-		return fmt.Errorf("%w: %s is not installed; Weir supports initramfs-tools and dracut", api.ErrUnsupported, name)
+		return fmt.Errorf("%w: %s is not installed; Weir supports initramfs-tools and dracut", host.ErrUnsupported, name)
 	}
 	cmd := exec.CommandContext(ctx, r.host.Program(name), option, r.host.Path(r.built), r.Release)
 	cmd.Env = append(os.Environ(), "LC_ALL=C") // for failureText
