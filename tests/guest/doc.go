@@ -10,5 +10,5 @@
 // because kernel messages would interleave with it on the first.
 //
 // [Disk] builds a partitioned disk image that boots the same kernel through GRUB, for tests that protect or recover a whole
-// machine.
+// machine. [Server] is a small Debian with systemd, udev and its own initramfs, on the hardware of a physical server.
 package guest
