@@ -22,6 +22,8 @@ type Host struct {
 	Firmware []api.Firmware
 	// AvailableMemory is in bytes, and includes the page cache.
 	AvailableMemory int64
+	// VariablesOnlyInFiles is set for libvirt before 8.5, which cannot read UEFI variables from a device or over NBD.
+	VariablesOnlyInFiles bool
 }
 
 func offers(enums []libvirtxml.DomainCapsEnum, name, value string) bool {
@@ -47,6 +49,11 @@ func (h *Hypervisor) Host(ctx context.Context) (host Host, err error) {
 				host.Firmware = append(host.Firmware, api.FirmwareUEFISecure)
 			}
 		}
+		version, err := l.ConnectGetLibVersion()
+		if err != nil {
+			return err
+		}
+		host.VariablesOnlyInFiles = version < 8_005_000
 		host.AvailableMemory, err = availableMemory(l)
 		return err
 	})

@@ -115,6 +115,10 @@ func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hyperv
 	if d.Firmware != "" && !slices.Contains(offer.Firmware, d.Firmware) {
 		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
 	}
+	if d.UEFIVariables != "" && offer.VariablesOnlyInFiles {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%s can start only if its UEFI variables are in a standby file, and not in a drill, "+
+			"because hypervisor %s has a libvirt older than 8.5. Upgrade libvirt there.", group, h.name))
+	}
 	for _, nic := range d.NICs {
 		bridge := bridgeOf(nic, c.bridges)
 		if bridge == "" {
