@@ -44,6 +44,9 @@ func (b *builder) addForeignNIC(line int, mac value, model, network string) *NIC
 		}
 		b.drop(line, "the network adapter model %.40q; the machine gets %s", model, kept)
 	}
+	if b.Definition.OS == api.GuestLinux && len(b.Definition.NICs) == 0 {
+		b.drop(line, "the PCI positions of the interfaces, so Linux may give them other names")
+	}
 	return b.addNIC(line, mac, string(kept), network)
 }
 

@@ -27,7 +27,7 @@ func readLibvirt(domain *element) (Imported, error) {
 	b := newBuilder()
 	cpus := domain.find("vcpu")
 	b.setCPUs(cmp.Or(cpus.attr("current"), cpus.text()))
-	b.setMemory(domain.find("memory").text(), b.libvirtUnit(domain.find("memory").attr("unit")))
+	b.libvirtMemory(domain)
 	b.setUUID(domain.find("uuid").text())
 	b.libvirtBoot(domain.find("os"))
 	b.libvirtSystem(domain)
@@ -55,6 +55,9 @@ func readLibvirt(domain *element) (Imported, error) {
 
 // dropOthers reports the children of e that are not among the known names, which are separated by spaces.
 func (b *builder) dropOthers(e *element, owner, known string) {
+	if e == nil {
+		return
+	}
 	names := strings.Fields(known)
 	for _, child := range e.children {
 		if !slices.Contains(names, child.name) {
@@ -95,6 +98,21 @@ func (b *builder) libvirtProcessor(cpu *element) {
 	}
 }
 
+// libvirtMemory adds up the NUMA cells of a domain that states its memory only in them.
+func (b *builder) libvirtMemory(domain *element) {
+	memory, cells := domain.find("memory"), domain.find("cpu", "numa").all("cell")
+	if memory != nil || len(cells) == 0 {
+		b.setMemory(memory.text(), b.libvirtUnit(memory.attr("unit")))
+		return
+	}
+	var total int64
+	for _, cell := range cells {
+		b.setMemory(cell.attr("memory"), b.libvirtUnit(cell.attr("unit")))
+		total += min(b.Definition.MemoryBytes, MemoryBytesMax+1) // so that the sum cannot overflow
+	}
+	b.Definition.MemoryBytes = total
+}
+
 // libvirtUnit returns the bytes in a unit of memory.
 func (b *builder) libvirtUnit(v value) int64 {
 	unit := strings.ToLower(cmp.Or(v.text, "KiB"))
@@ -123,6 +141,7 @@ func (b *builder) libvirtBoot(os *element) {
 	if kernel := os.find("kernel"); kernel != nil {
 		b.drop(kernel.line, "the kernel that the hypervisor loads; the machine needs a boot loader on its disk")
 	}
+	b.dropOthers(os, "<os>", "type firmware loader nvram boot bootmenu bios kernel initrd cmdline")
 	board := os.find("type").attr("machine")
 	d.Chipset, b.lines["chipset"] = api.ChipsetI440FX, board.line
 	if strings.Contains(board.text, "q35") {
@@ -176,6 +195,9 @@ func (b *builder) libvirtDisk(e *element) {
 	if kind := e.attr("device").text; kind == "cdrom" || kind == "floppy" {
 		b.drop(e.line, "the %s drive %.40q", kind, device)
 		return
+	}
+	if e.attr("device").text == "lun" {
+		b.drop(e.line, "the SCSI passthrough of disk %.40q, and with it the disk's own serial number and WWN", device)
 	}
 	if device == "" {
 		b.fail(e.line, "the disk has no <target dev=…>")

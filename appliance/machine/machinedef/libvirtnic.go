@@ -40,7 +40,7 @@ func (b *builder) libvirtNIC(e *element, buses map[int]api.PCIPosition) {
 	if vlan := e.find("vlan"); vlan.attr("trunk").text == "yes" || len(vlan.all("tag")) > 1 {
 		b.dropFrom(vlan, name)
 	}
-	b.dropOthers(e, name, "mac source model vlan link acpi address alias target driver backend rom virtualport")
+	b.dropOthers(e, name, "mac source model vlan link acpi address alias target driver backend rom")
 }
 
 // addressPart returns a number of a PCI <address>: 0 if it is absent, and -1 if it is malformed.

@@ -2,6 +2,7 @@ package machinedef
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -122,9 +123,7 @@ func (b *builder) proxmoxDisks(s settings) {
 			bus = api.BusSATA
 			b.drop(line, "the SCSI controller %.40q of disk %s; the disk is attached as %s, which needs no additional driver", controller, key, bus)
 		}
-		if proxmoxBool(drive["ro"]) {
-			b.drop(line, "the setting ro of disk %s", key)
-		}
+		b.dropProperties(line, "disk "+key, drive, "file volume media serial wwn size format cache aio iothread discard detect_zeroes ssd queues backup replicate")
 		disk := Disk{Bus: bus, Boot: slices.Index(order, key) + 1, Serial: drive["serial"], WWN: drive["wwn"], BlockSize: 512}
 		b.addDisk(line, disk, DiskSource{key, cmp.Or(drive["file"], drive["volume"])})
 	}
@@ -145,9 +144,15 @@ func (b *builder) proxmoxNIC(key string, v value) {
 	}
 	b.addNIC(v.line, value{mac, v.line}, model, network).LinkDown = proxmoxBool(nic["link_down"])
 	b.placeNIC(v.line, ProxmoxPosition(b.Definition.Chipset, b.number(key, value{strings.TrimPrefix(key, "net"), v.line}, 0)))
-	for _, setting := range []string{"firewall", "mtu", "rate", "trunks"} {
-		if nic[setting] != "" && nic[setting] != "0" {
-			b.drop(v.line, "the setting %s of interface %s", setting, key)
+	b.dropProperties(v.line, "interface "+key, nic, "model macaddr bridge tag link_down queues "+model)
+}
+
+// dropProperties reports the properties that are set, and are not among the known names, which are separated by spaces.
+func (b *builder) dropProperties(line int, owner string, set map[string]string, known string) {
+	names := strings.Fields(known)
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		if set[name] != "" && set[name] != "0" && !slices.Contains(names, name) {
+			b.drop(line, "the setting %.40s of %s", name, owner)
 		}
 	}
 }
