@@ -68,7 +68,7 @@ exit 0
 // dracutText names only drivers that the kernel has. After a missing one, dracut skips the rest of add_drivers and still succeeds, so the
 // server could lose the driver of its own disk.
 const dracutText = notice + `for weir_driver in virtio_pci virtio_blk; do
-	if modinfo -k "${kernel:-$(uname -r)}" $weir_driver >/dev/null 2>&1; then
+	if PATH=$PATH:/usr/sbin:/sbin modinfo -k "${kernel:-$(uname -r)}" $weir_driver >/dev/null 2>&1; then
 		add_drivers+=" $weir_driver "
 	fi
 done
