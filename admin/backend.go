@@ -50,6 +50,7 @@ type Backend struct {
 	Migrations     Migrations
 	Machines       Machines
 	Failbacks      Failbacks
+	FailbackRuns   FailbackRuns
 	Failovers      Failovers
 	Plans          Plans
 	Runs           Runs

@@ -52,6 +52,7 @@ type allTopics interface {
 	Mover
 	Migrations
 	Failbacks
+	FailbackRuns
 	Failovers
 	Plans
 	Runs
@@ -72,7 +73,7 @@ func backendOf(f allTopics) Backend {
 		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
 		Machines: f, Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Cluster: f, Membership: f, Rights: f.Rights(),
 		Plans: f, Runs: f, PlanCutovers: f,
-		Mover: f, Migrations: f, Failbacks: f, Failovers: f, Reverter: f, Protections: f, VMs: f, Restorer: f, Pair: f,
+		Mover: f, Migrations: f, Failbacks: f, FailbackRuns: f, Failovers: f, Reverter: f, Protections: f, VMs: f, Restorer: f, Pair: f,
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/membership"
 	"github.com/weirstor/weir/appliance/internal/monitor"
 	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/ops/failbacks"
 	"github.com/weirstor/weir/appliance/internal/ops/failover"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/internal/ops/move"
@@ -62,7 +63,7 @@ func (s *System) API() admin.Backend {
 		Protections: s.protections, VMs: s.vms, Restorer: s.restores,
 		Pair: s.pair,
 
-		Plans: s.plans, Runs: s.plans, PlanCutovers: s.planMover,
+		Plans: s.plans, Runs: s.plans, PlanCutovers: s.planMover, FailbackRuns: s.failbacks,
 	}
 }
 
@@ -104,12 +105,18 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.failbackService = restore.NewFailbackService(groups)
 	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones)
 	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines)
-	s.clusterNode.PlanMover = s.plans
+	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Plans: s.plans, Clones: s.clones, Groups: groups, Protections: s.protections, VMs: s.vms})
+	s.failovers.Busy, s.plans.Busy, s.machines.Failback = s.failbacks.CheckIdle, s.failbacks.CheckIdle, s.failbacks.OfMachine
+	s.clusterNode.PlanMover = struct {
+		*plans.Service
+		*failbacks.Manager
+	}{s.plans, s.failbacks}
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
 	s.reverts = revert.New(groups)
 
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
-	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health)
+	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)
+	s.overview.Failbacks = s.failbacks.Unfinished
 	s.pair = pairing.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.overview.UnprotectedVMs = s.vms.Unprotected

@@ -26,6 +26,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/membership"
 	"github.com/weirstor/weir/appliance/internal/monitor"
 	"github.com/weirstor/weir/appliance/internal/node"
+	"github.com/weirstor/weir/appliance/internal/ops/failbacks"
 	"github.com/weirstor/weir/appliance/internal/ops/failover"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/internal/ops/move"
@@ -86,6 +87,7 @@ type System struct {
 	failbackService *restore.FailbackService
 	failovers       *failover.Coordinator
 	plans           *plans.Service
+	failbacks       *failbacks.Manager
 	planMover       *migration.PlanMover
 	reverts         *revert.Handler
 	pair            *pairing.Service
@@ -300,6 +302,7 @@ func (s *System) open(l restartState) error {
 		}
 	}
 	s.proc.SetPhase(api.HealthOK)
+	s.failbacks.Start()
 	s.proc.Closers.Add("run files", func() error {
 		s.proc.SetPhase(api.HealthStopping)
 		run.Withdraw()

@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
-// PlanMover starts the machines of a recovery plan at this node after a cutover.
+// PlanMover starts the machines of a recovery plan at this node after a cutover, and coordinates their return.
 type PlanMover = plans.Mover
 
 // Plans returns this node's copy of the recovery plans, which may be behind the leader's.

@@ -109,7 +109,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
 	add("Recover and migrate", restore.Command(),
 		points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),
-		recovery.PlansCommand(), recovery.DrillCommand())
+		recovery.PlansCommand(), recovery.DrillCommand(), recovery.FailbackCommand())
 	add("Monitor and verify", status.Command(), operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
 		standby.VerifyCommand(), standby.ScrubCommand())
 	add("Administer", cluster.Command(), pair.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(),

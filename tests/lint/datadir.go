@@ -37,7 +37,7 @@ var directWriters = map[string][]string{
 		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/transfer/vmrestore",
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go"},
 	"write only at a provider node": {
-		"appliance/internal/node", "appliance/internal/ops/failover", "appliance/internal/ops/plans"},
+		"appliance/internal/node", "appliance/internal/ops/failbacks/recycle.go", "appliance/internal/ops/failover", "appliance/internal/ops/plans"},
 	"write only in weir up, or before a gateway starts": {
 		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},
 	"run in other commands": {

@@ -35,6 +35,7 @@ type Overview struct {
 	Plans func() []api.PlanSummary // set before the start
 	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
 
+	Failbacks      func() []api.FailbackRun   // set before the start
 	UnprotectedVMs func() []api.UnprotectedVM // set before the start
 }
 
@@ -163,7 +164,7 @@ func (s *Overview) Status() api.Status {
 		return st
 	}
 	st.Store, st.Plans = describeStore(s.cluster.LocalNode, s.proc.Config.Data), s.Plans()
-	st.UnprotectedVMs = s.UnprotectedVMs()
+	st.UnprotectedVMs, st.Failbacks = s.UnprotectedVMs(), s.Failbacks()
 	seen, disks, _ := s.cluster.Latest()
 	if seen != nil {
 		c := describe.Cluster(seen)

@@ -14,13 +14,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Mover starts the machines of a plan at this node after a gateway has cut their groups over.
+// Mover starts the machines of a plan at this node after a gateway has cut their groups over, and coordinates their return.
 type Mover interface {
 	MovePlan(ctx context.Context, r *rpc.MovePlanRequest) (*rpc.MovePlanReply, error)
-}
-
-// Failbacks coordinates the gateways that take part in failbacks.
-type Failbacks interface {
 	ExchangeFailbacks(ctx context.Context, r *rpc.ExchangeFailbacksRequest) (*rpc.ExchangeFailbacksReply, error)
 }
 
@@ -31,8 +27,6 @@ type Service struct {
 	levels *members.Levels
 	peers  *port.Peers
 	mover  Mover
-
-	Failbacks Failbacks // set before the first call; nil if this node runs no plans
 }
 
 // New returns a Service. mover is nil if this node runs no plans.
@@ -106,8 +100,8 @@ func (s *Service) MovePlan(ctx context.Context, r *rpc.MovePlanRequest) (*rpc.Mo
 
 // ExchangeFailbacks implements rpc.PlansServer.
 func (s *Service) ExchangeFailbacks(ctx context.Context, r *rpc.ExchangeFailbacksRequest) (*rpc.ExchangeFailbacksReply, error) {
-	if s.Failbacks == nil {
+	if s.mover == nil {
 		return &rpc.ExchangeFailbacksReply{}, nil
 	}
-	return s.Failbacks.ExchangeFailbacks(ctx, r)
+	return s.mover.ExchangeFailbacks(ctx, r)
 }

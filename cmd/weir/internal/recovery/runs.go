@@ -183,7 +183,7 @@ func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 				if run.Result == api.ResultFailed {
 					return api.Steps(details, api.Step("all groups are cut over. Remove the cause, or add --skip GATEWAY/GROUP, and continue", "weir migrate cutover --plan "+shell.Word(run.Plan)))
 				}
-				return api.Steps(details, api.Step("nothing protects the machines now; for the commands that protect them again", "weir status"))
+				return api.Steps(details, api.Step("to see whether the machines are protected again, and how they return", "weir machine list"))
 			})
 		})
 	})
@@ -208,7 +208,7 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 			}
 			return followRun(c, r, d, calls.FailoverPlan, in, func(run api.Run) string {
 				if run.Result != api.ResultFailed {
-					return api.Step("nothing protects the machines now; for the commands that protect them again", "weir status")
+					return api.Step("to see whether the machines are protected again, and how they return", "weir machine list")
 				}
 				advice := api.Step("the machines that have started keep running. Remove the cause, and repeat the command to retry the others", "weir failover --plan "+shell.Word(run.Plan))
 				if s, err := client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: run.Plan}); err == nil && !in.Drilled && s.LastPassed != nil {

@@ -72,6 +72,10 @@ func showStatus(p *output.Printer, s api.Status) {
 		}
 		p.Line("  %s", noticeText(n))
 	}
+	for _, r := range s.Failbacks {
+		p.Line("  failback of %s: %s", r.Title(), r.Text())
+		render.Advice(p, "  do: ", r.Action)
+	}
 	for _, l := range render.Addresses(s.Addresses) {
 		p.Row("  "+l.Label, l.Value)
 	}

@@ -1,0 +1,142 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/target/shell"
+)
+
+// The stages of a FailbackRun, in their order.
+const (
+	StageWaiting   = "waiting"   // for the authorization at a gateway, or for protection at the standby site
+	StageCopying   = "copying"   // the machines run at the standby site, and their changes are copied home
+	StageHeld      = "held"      // the copy is complete, and an operator decides when the machines are shut down
+	StageStopping  = "stopping"  // the machines are shut down, and their last changes are copied
+	StageStarting  = "starting"  // after the switch: the machines start at home
+	StageCleaning  = "cleaning"  // they run at home, and their protection is set up again
+	StageDone      = "done"      // they are protected at home
+	StageCanceling = "canceling" // the machines start again at the standby site
+	StageCanceled  = "canceled"
+)
+
+// FailbackScope selects the machines of a failback. Exactly one field is set.
+type FailbackScope struct {
+	Plan    string `json:"plan,omitempty" doc:"all machines of this recovery plan that run at the standby site"`
+	Machine string `json:"machine,omitempty" doc:"one machine, in place of a plan"`
+}
+
+// Title returns "plan NAME" or "machine NAME".
+func (s FailbackScope) Title() string {
+	if s.Plan != "" {
+		return "plan " + s.Plan
+	}
+	return "machine " + s.Machine
+}
+
+// Command returns the command that starts the failback at a node, and authorizes it at a gateway.
+func (s FailbackScope) Command() string {
+	if s.Plan != "" {
+		return "weir failback --plan " + shell.Word(s.Plan)
+	}
+	return "weir failback " + shell.Word(s.Machine)
+}
+
+// Find returns the failback of the scope in a list.
+func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
+	missing := fmt.Errorf("%w: this daemon has no part in a failback of %s", ErrNotFound, s.Title())
+	for _, r := range runs {
+		if r.FailbackScope == s {
+			return r, nil
+		}
+		if r.Ended.IsZero() && slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return m.Name == s.Machine }) {
+			return FailbackRun{}, Advise(missing, "%s", Step("the machine returns together with its plan", r.Command()+" --status"))
+		}
+	}
+	return FailbackRun{}, Advise(missing, "%s", Step("to start one, run at a provider node", s.Command()))
+}
+
+// FailbackRequest starts or continues a failback at a node, or authorizes it at a gateway.
+type FailbackRequest struct {
+	FailbackScope
+	To   []string `json:"to,omitempty" doc:"at a node: NEW or OLD=NEW, to return machines to the gateway of a replacement host"`
+	Hold bool     `json:"hold,omitempty" doc:"at a node: only copy; the machines are shut down after a request without this field"`
+
+	Authorize string `json:"authorize,omitempty" doc:"at a gateway: the field confirmation of an earlier reply; absent: only list the effects"`
+	Libvirt   string `json:"libvirt,omitempty" doc:"at a gateway that has never protected the machines: the URI of libvirt; absent: qemu:///system"`
+	Dir       string `json:"dir,omitempty" doc:"at a gateway: the directory for the images of VMs that this host does not have"`
+}
+
+// FailbackCancel ends a failback before its switch.
+type FailbackCancel struct {
+	FailbackScope
+	Force bool `json:"force,omitempty" doc:"at a node: give up at any stage, and leave all machines as they are"`
+}
+
+// FailbackRun is the return of VMs from the standby site to their original hosts.
+type FailbackRun struct {
+	ID string `json:"id"`
+	FailbackScope
+	Node     string            `json:"node" doc:"the node at which it was started"`
+	Stage    string            `json:"stage" enum:"waiting,copying,held,stopping,starting,cleaning,done,canceling,canceled"`
+	WaitsFor []string          `json:"waits_for,omitempty" doc:"the gateways that have not authorized it"`
+	Reason   string            `json:"reason,omitempty" doc:"why it was canceled"`
+	Action   string            `json:"action,omitempty" doc:"the command for which it waits; absent: it needs none"`
+	Started  time.Time         `json:"started"`
+	Ended    time.Time         `json:"ended,omitzero"`
+	Downtime float64           `json:"downtime_seconds,omitempty" doc:"from the end of the last guest's shutdown until the first machine was started at home"`
+	Machines []FailbackMachine `json:"machines" doc:"in the order of their start; at a gateway, only its own"`
+
+	Notes        []string `json:"notes,omitempty" doc:"in the reply to the first request at a node: the machines that are left out"`
+	Effects      []string `json:"effects,omitempty" doc:"in the reply to a request at a gateway: the changes to its host that are not authorized yet"`
+	Confirmation string   `json:"confirmation,omitempty" doc:"the value of authorize that accepts exactly these effects"`
+}
+
+var stageTexts = map[string]string{
+	StageWaiting:  "the machines keep running at the standby site",
+	StageCopying:  "the machines keep running at the standby site",
+	StageHeld:     "the images at home are kept up to date",
+	StageStopping: "the machines are being shut down",
+	StageStarting: "the machines are being started at home",
+	StageCleaning: "the machines run at home",
+	StageDone:     "the machines run at home, and are protected",
+}
+
+// Text returns the stage and its meaning.
+func (r FailbackRun) Text() string { return r.Stage + "; " + stageTexts[r.Stage] + r.Reason }
+
+// Progress sums up the current tasks. Its field Waiting has the first error.
+func (r FailbackRun) Progress() Progress {
+	p := Progress{What: r.Stage, Unit: "bytes"}
+	for _, m := range r.Machines {
+		p.Done, p.Total = p.Done+m.Progress.Done, p.Total+m.Progress.Total
+		if p.Waiting == "" && m.Error != "" {
+			p.Waiting = m.Name + ", at " + m.Error
+		}
+	}
+	return p
+}
+
+// FailbackMachine is a machine in a failback.
+type FailbackMachine struct {
+	Name     string       `json:"name"`
+	GroupID  string       `json:"group_id"`
+	Home     string       `json:"home" doc:"the gateway to whose host it returns"`
+	Finished []string     `json:"finished,omitempty" doc:"the tasks that are complete"`
+	Progress Progress     `json:"progress,omitzero" doc:"the current task"`
+	Error    string       `json:"error,omitempty" doc:"why a task has failed; it is retried"`
+	Unsent   UnsentWrites `json:"unsent,omitzero"`
+}
+
+// UnsentWrites are the blocks in which a machine's original images differed from a snapshot before a failback overwrote them.
+type UnsentWrites struct {
+	Bytes    int64    `json:"bytes"`
+	Files    []string `json:"files" doc:"on the home host, a qcow2 overlay for each disk that differed"`
+	Snapshot string   `json:"snapshot" doc:"the base of the overlays"`
+}
+
+// FailbackRunList lists the latest failback of each plan and machine, the newest first.
+type FailbackRunList struct {
+	Items []FailbackRun `json:"items"`
+}

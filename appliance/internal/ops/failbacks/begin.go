@@ -1,0 +1,136 @@
+package failbacks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/recovery/failback"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// begin serves a request at a node.
+func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error) {
+	if in.Authorize != "" || in.Dir != "" || in.Libvirt != "" {
+		return api.FailbackRun{}, fmt.Errorf("%w: a provider node cannot authorize a failback; give --dir and --libvirt at the home gateway", api.ErrInvalid)
+	}
+	var notes []string
+	err := s.coordinator.Begin(ctx, in, func() (*failback.Record, error) {
+		st, err := s.c.Cluster.Refresh(ctx)
+		if err != nil {
+			return nil, err
+		}
+		order, err := s.startOrder(ctx, st, in.FailbackScope)
+		if err != nil {
+			return nil, err
+		}
+		r := &failback.Record{ID: fmt.Sprintf("%s-%04x", time.Now().UTC().Format("20060102-150405"), rand.N(1<<16)), Node: s.c.Proc.CertName}
+		if notes, err = addMachines(r, st, order, in.FailbackScope); err != nil {
+			return nil, err
+		}
+		return r, replaceHomes(r, st, in.To)
+	})
+	if err != nil {
+		return api.FailbackRun{}, err
+	}
+	run, _, err := s.find(ctx, in.FailbackScope, failback.Report{})
+	for _, m := range run.Machines {
+		if len(in.To) > 0 && err == nil { // the command at the replacement host may follow at once
+			err = nodeTasks{s.c}.grant(ctx, m.GroupID, m.Home, true)
+		}
+	}
+	run.Notes = notes
+	return run, err
+}
+
+func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, scope api.FailbackScope) ([]api.RunMachine, error) {
+	if scope.Plan != "" {
+		return s.c.Plans.StartOrder(ctx, scope.Plan)
+	}
+	g := describe.FindMachine(st.GetGroups(), scope.Machine)
+	if g == nil {
+		return nil, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, scope.Machine), "%s", api.Step("to list the machines", "weir machine list"))
+	}
+	return []api.RunMachine{{GroupID: describe.UUID(g.GetGroup())}}, nil
+}
+
+// addMachines adds the VMs that run at the standby site. It returns a note for each other machine that runs there.
+func addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine, scope api.FailbackScope) (notes []string, _ error) {
+	for _, planned := range order {
+		g := cluster.GroupByID(st, planned.GroupID)
+		record, live := g.GetMachine(), g.GetMachine().GetLive()
+		switch name := record.GetName(); {
+		case live == nil:
+		case record.GetKind() == api.SourceServer:
+			notes = append(notes, "machine "+name+" is left out, because it is a physical server; it returns through weir restore in a rescue system, as guide/failback.md describes")
+		case record.GetKind() != api.SourceVM:
+			notes = append(notes, "machine "+name+" is left out, because it is not known as a protected VM; attached volumes return through weir migrate failback, as guide/return.md describes")
+		case live.GetClone() != "" && live.GetNode() != r.Node:
+			return nil, api.Advise(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), "%s", api.Step("run at that node", scope.Command()))
+		default:
+			m := &failback.Machine{Step: planned.Step, Delay: planned.WaitSeconds,
+				Facts: failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(), Place: placeOf(live)}}
+			r.Machines = append(r.Machines, m)
+		}
+	}
+	if len(r.Machines) == 0 {
+		return nil, api.Advise(fmt.Errorf("%w: for %s, no protected VM runs at the standby site", api.ErrConflict, scope.Title()), "%s",
+			api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
+	}
+	return notes, nil
+}
+
+func placeOf(live *rpc.MachinePlace) failback.Place {
+	p := failback.Place{Term: live.GetTerm(), Clone: live.GetClone()}
+	for _, d := range live.GetDisks() {
+		p.Disks = append(p.Disks, failback.Disk{Volume: d.GetVolume(), Node: cmp.Or(d.GetNode(), live.GetNode()), Kind: d.GetKind(), Path: d.GetPath()})
+	}
+	return p
+}
+
+// replaceHomes applies the values of --to.
+func replaceHomes(r *failback.Record, st *rpc.StatusReply, to []string) error {
+	homes := map[string]string{}
+	for _, text := range to {
+		old, gateway, both := strings.Cut(text, "=")
+		if !both {
+			old, gateway = "", old
+		} else if !slices.ContainsFunc(r.Machines, func(m *failback.Machine) bool { return m.Home == old }) {
+			return api.At("to", fmt.Errorf("%w: gateway %q is not the home of any of these machines", api.ErrInvalid, old))
+		}
+		if hostOf(st, rights.Gateway, gateway) == nil {
+			return api.At("to", api.Advise(fmt.Errorf("%w: gateway %q has not contacted the cluster", api.ErrNotFound, gateway), "set up the replacement host first, and start its gateway"))
+		}
+		homes[old] = gateway
+	}
+	for _, m := range r.Machines {
+		m.Home = cmp.Or(homes[m.Home], homes[""], m.Home)
+		if g := cluster.GroupByID(st, m.Group); m.Home == "" || m.Home == protectorOf(g) {
+			return api.Advise(fmt.Errorf("%w: machine %s has no home other than the host on which it runs", api.ErrConflict, m.Name), "name the gateway of its home host with --to")
+		}
+	}
+	return nil
+}
+
+func hostOf(st *rpc.StatusReply, role, name string) *rpc.HostRecord {
+	if i := slices.IndexFunc(st.GetHosts(), func(h *rpc.HostRecord) bool { return h.GetRole() == role && h.GetName() == name }); i >= 0 {
+		return st.GetHosts()[i]
+	}
+	return nil
+}
+
+// protectorOf returns the gateway that has a group and copies its machine, or "".
+func protectorOf(g *rpc.GroupStatus) string {
+	if describe.DescribeRelocation(g) != nil || g.GetMachine().GetProtector() != g.GetGatewayName() {
+		return ""
+	}
+	return g.GetGatewayName()
+}

@@ -1,0 +1,9 @@
+// Package failbacks is the service behind weir failback. Package recovery/failback decides what is due, and this package does it:
+//
+//	begin.go      a node checks a request, and chooses the machines and their homes
+//	node.go       a node's tasks, and the grants with which the standby site protects failed-over VMs
+//	recycle.go    a node turns the disks of a failover into standby disks again
+//	authorize.go  a gateway lists the effects on its host, and stores the permits
+//	images.go     the home gateway's tasks
+//	guests.go     the tasks of the gateway at the standby site
+package failbacks

@@ -1,0 +1,237 @@
+package failbacks
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/recovery/failback"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// statusPoll is the interval at which a node looks at its cached status.
+const statusPoll = 500 * time.Millisecond
+
+// nodeTasks does the tasks of the node at which a failback was started.
+type nodeTasks struct{ Components }
+
+func (n nodeTasks) execute(ctx context.Context, o failback.Order, report func(api.Progress)) (result failback.Result, err error) {
+	switch o.Task {
+	case failback.Prepare:
+		return n.prepare(ctx, o)
+	case failback.HandOver:
+		err = n.handOver(ctx, o)
+	case failback.Recycle:
+		err = n.recycle(ctx, o, report)
+	case failback.Tidy:
+		err = n.tidy(ctx, o)
+	default:
+		err = fmt.Errorf("a node has no task %q", o.Task)
+	}
+	return result, err
+}
+
+// standbyGateways returns the gateways that an operator has put into the site of a node.
+func standbyGateways(st *rpc.StatusReply, node string) (names []string) {
+	site := hostOf(st, rights.Node, node).GetSite()
+	for _, h := range st.GetHosts() {
+		if site != "" && h.GetRole() == rights.Gateway && h.GetSite() == site {
+			names = append(names, h.GetName())
+		}
+	}
+	return names
+}
+
+// grantFailedOver lets the gateways of this node's site take the VMs that it has failed over. The gateway on a VM's host then protects it.
+func (n nodeTasks) grantFailedOver(ctx context.Context) {
+	type grant struct{ group, gateway string }
+	granted := map[grant]uint64{} // the term of the failover
+	for backoff.Sleep(ctx, statusPoll) == nil {
+		st, _, _ := n.Cluster.Latest()
+		for _, gateway := range standbyGateways(st, n.Proc.CertName) {
+			for _, g := range st.GetGroups() {
+				if m := g.GetMachine(); m.GetKind() != api.SourceVM || m.GetLive().GetNode() != n.Proc.CertName || describe.DescribeRelocation(g) == nil {
+					continue
+				}
+				if key := (grant{describe.UUID(g.GetGroup()), gateway}); granted[key] != g.GetTerm() && n.grant(ctx, key.group, gateway, true) == nil {
+					granted[key] = g.GetTerm()
+				}
+			}
+		}
+	}
+}
+
+func (n nodeTasks) grant(ctx context.Context, group, gateway string, allow bool) error {
+	id, err := groupID(group)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	_, err = rpc.NewRightsClient(n.Cluster.Conn).Grant(ctx, &rpc.GrantRequest{Group: id.UUID[:], Gateway: gateway, Withdraw: !allow})
+	if !allow && errors.Is(err, rpc.ErrUnknown) {
+		return nil
+	}
+	return apierr.FromCluster(err)
+}
+
+func (n nodeTasks) prepare(ctx context.Context, o failback.Order) (result failback.Result, err error) {
+	if err := n.grant(ctx, o.Group, o.Home, true); err != nil {
+		return result, err
+	}
+	g, err := n.awaitProtector(ctx, o)
+	if err != nil {
+		return result, err
+	}
+	base, err := n.basePoint(ctx, o, g.GetMachine().GetLive())
+	if err != nil {
+		return result, err
+	}
+	if result.Protector, result.Base = protectorOf(g), base.GetName(); result.Base != "" {
+		return result, n.pinBase(ctx, o, base) // that snapshot may expire
+	}
+	result.Base = baseName(o)
+	return result, n.namePoint(ctx, base, result.Base)
+}
+
+// adoptionWait is how long a gateway at the standby site may take to notice a VM.
+const adoptionWait = time.Minute
+
+// awaitProtector returns the group once a gateway at the standby site has committed a round.
+func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.GroupStatus, error) {
+	for began := time.Now(); ; {
+		st, _, _ := n.Cluster.Latest()
+		g := cluster.GroupByID(st, o.Group)
+		node := g.GetMachine().GetLive().GetNode()
+		unprotected := fmt.Errorf("%w: no gateway at the standby site protects machine %s, so its changes cannot be copied", api.ErrConflict, o.Name)
+		switch protector := protectorOf(g); {
+		case st == nil:
+		case g.GetMachine().GetLive() == nil || protector == o.Home:
+			return nil, errMoved(o)
+		case protector != "":
+			return g, nil
+		case describe.DescribeRelocation(g) == nil: // a gateway has taken the group, and is reading the disks
+		case len(standbyGateways(st, node)) == 0:
+			return nil, api.Advise(unprotected, "%s", api.Step("run a gateway on the machine's host, and put it into the node's site", "weir cluster site standby GATEWAY --node "+shell.Word(node)))
+		case time.Since(began) > adoptionWait:
+			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run at the gateway on its host", "weir protect vm DOMAIN --adopt --as "+shell.Word(o.Name)))
+		}
+		if err := backoff.Sleep(ctx, statusPoll); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func errMoved(o failback.Order) error {
+	return fmt.Errorf("%w: machine %s was failed over again or taken over after the failback began; to give the failback up, run it at a node with --cancel --force", api.ErrConflict, o.Name)
+}
+
+func baseName(o failback.Order) string { return "failback-" + o.Failback }
+
+// basePoint returns the point of the failover. If retention has deleted it, any other point serves, but more blocks are saved.
+func (n nodeTasks) basePoint(ctx context.Context, o failback.Order, live *rpc.MachinePlace) (*rpc.PointInfo, error) {
+	p, err := n.point(ctx, o.Group, baseName(o), "")
+	if start := live.GetPoint(); errors.Is(err, api.ErrNotFound) && start != nil {
+		p, err = n.point(ctx, o.Group, fmt.Sprint(start.GetEnd()), start.GetDigest())
+	}
+	if errors.Is(err, api.ErrNotFound) {
+		p, err = n.point(ctx, o.Group, api.LatestPoint, "")
+	}
+	return p, err
+}
+
+func (n nodeTasks) namePoint(ctx context.Context, p *rpc.PointInfo, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	_, err := n.Cluster.Calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint(), Name: name})
+	return apierr.FromCluster(err)
+}
+
+// derivedID returns the same ID in every attempt of a task.
+func derivedID(o failback.Order, purpose string) ident.UUID {
+	hash := sha256.Sum256([]byte(o.Failback + o.Group + purpose))
+	return ident.UUID(hash[:16])
+}
+
+func (n nodeTasks) pinBase(ctx context.Context, o failback.Order, base *rpc.PointInfo) error {
+	point, err := rpc.ToPoint(base.GetPoint())
+	pins, id := n.Pins.ForClones(), derivedID(o, "base")
+	if err == nil {
+		err = pins.Unpin(ctx, id) // an earlier attempt may have chosen another point
+	}
+	if err == nil {
+		err = pins.Pin(ctx, id, point, "the unsent writes of machine "+o.Name)
+	}
+	return apierr.FromCluster(err)
+}
+
+// releaseBase removes the pin or the name of the base point, unless saved writes need it.
+func (n nodeTasks) releaseBase(ctx context.Context, o failback.Order) error {
+	if len(o.Unsent.Files) > 0 && o.Unsent.Snapshot == o.Base {
+		return nil
+	}
+	if err := n.Pins.ForClones().Unpin(ctx, derivedID(o, "base")); err != nil {
+		return apierr.FromCluster(err)
+	}
+	base, err := n.point(ctx, o.Group, baseName(o), "")
+	if err == nil {
+		err = n.namePoint(ctx, base, "")
+	}
+	if errors.Is(err, api.ErrNotFound) || errors.Is(err, rpc.ErrInUse) { // a locked point keeps its name
+		return nil
+	}
+	return err
+}
+
+func (n nodeTasks) handOver(ctx context.Context, o failback.Order) error {
+	id, err := groupID(o.Group)
+	if err != nil {
+		return err
+	}
+	_, err = n.Cluster.ChangeMachine(ctx, id, func(m *rpc.MachineRecord) error {
+		if live := m.GetLive(); live != nil && (live.GetTerm() != o.Place.Term || live.GetClone() != "" && live.GetClone() != o.Place.Clone) {
+			return errMoved(o)
+		}
+		m.Live = nil
+		if m.GetHome().GetGateway() != o.Home {
+			m.Home = &rpc.MachineHome{Gateway: o.Home}
+		}
+		return nil
+	})
+	return err
+}
+
+// tidy removes the name and the rights that only the failback has needed.
+func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
+	if err := n.releaseBase(ctx, o); err != nil {
+		return err
+	}
+	st, err := n.Cluster.Refresh(ctx)
+	g := cluster.GroupByID(st, o.Group)
+	if err != nil || g == nil {
+		return err
+	}
+	others := append(standbyGateways(st, n.Proc.CertName), o.Protector)
+	if o.Canceled {
+		others = []string{o.Home}
+	}
+	for _, gateway := range others {
+		if gateway != g.GetGatewayName() && gateway != g.GetMachine().GetHome().GetGateway() {
+			err = errors.Join(err, n.grant(ctx, o.Group, gateway, false))
+		}
+	}
+	if o.Plan != "" && !o.Canceled {
+		_, _ = n.Plans.CheckPlan(ctx, o.Plan) // otherwise the next periodic check renews its readiness
+	}
+	return err
+}

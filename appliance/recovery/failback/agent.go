@@ -1,0 +1,224 @@
+package failback
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// The intervals between two exchanges. A result is sent at once.
+const (
+	pollIdle     = 5 * time.Second
+	pollActive   = time.Second
+	pollDowntime = 100 * time.Millisecond
+
+	progressInterval = 10 * time.Second // each report of progress is a change in Raft
+)
+
+// parallelReads limits the tasks of a daemon that read whole disks at a time.
+const parallelReads = 4
+
+var retryDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
+
+// ErrUnauthorized means that a task needs a Permit.
+var ErrUnauthorized = errors.New("the failback is not authorized at this gateway")
+
+// Executor does a task. It is called concurrently, but not for the same machine.
+type Executor func(ctx context.Context, o Order, report func(api.Progress)) (Result, error)
+
+// Exchanger calls Coordinator.Exchange at a node.
+type Exchanger func(ctx context.Context, in Report) (State, error)
+
+// Agent does the tasks of one daemon. It is safe for concurrent use.
+type Agent struct {
+	exchange Exchanger
+	execute  Executor
+	wake     chan struct{}
+	reads    chan struct{} // a semaphore for parallelReads
+
+	mu       sync.Mutex
+	state    State
+	fetched  time.Time           // when the exchange of state began
+	changed  time.Time           // of the latest Retry
+	attempts map[string]*attempt // the latest for each machine, by group
+}
+
+// attempt is one execution of a task.
+type attempt struct {
+	order   Order
+	cancel  context.CancelFunc
+	running bool
+	update  Update
+	urgent  bool // update has a result or a new error, which the coordinator does not have yet
+	retryAt time.Time
+	delay   time.Duration
+}
+
+// NewAgent returns an agent that does nothing until Run.
+func NewAgent(exchange Exchanger, execute Executor) *Agent {
+	return &Agent{exchange: exchange, execute: execute, wake: make(chan struct{}, 1), reads: make(chan struct{}, parallelReads), attempts: map[string]*attempt{}}
+}
+
+// Runs returns the failbacks as of the latest exchange. The caller must not modify them.
+func (a *Agent) Runs() (_ []api.FailbackRun, current bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.state.Runs, a.fetched.After(a.changed) && time.Since(a.fetched) < 2*pollActive
+}
+
+// Retry makes the agent fetch its orders, and repeat its failed tasks, without delay. Runs reports that it is outdated until then.
+func (a *Agent) Retry() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.changed = time.Now()
+	for _, at := range a.attempts {
+		at.retryAt = time.Time{}
+	}
+	a.signal()
+}
+
+func (a *Agent) signal() {
+	select {
+	case a.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run returns when ctx has ended and all tasks have returned. A task begins only directly after an exchange has ordered it.
+func (a *Agent) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	var reported time.Time
+	for ctx.Err() == nil {
+		withProgress := time.Since(reported) >= progressInterval
+		if withProgress {
+			reported = time.Now()
+		}
+		report, began := a.report(withProgress), time.Now()
+		if s, err := a.exchange(ctx, report); err == nil { // the status reports an unreachable cluster
+			a.receive(ctx, report, began, s, &tasks)
+		}
+		select {
+		case <-ctx.Done():
+		case <-a.wake:
+		case <-time.After(a.interval()):
+		}
+	}
+}
+
+func (a *Agent) interval() time.Duration {
+	interval := pollIdle
+	runs, _ := a.Runs()
+	for _, r := range runs {
+		if r.Stage == api.StageStopping || r.Stage == api.StageStarting {
+			return pollDowntime
+		} else if r.Ended.IsZero() {
+			interval = pollActive
+		}
+	}
+	return interval
+}
+
+func (a *Agent) report(withProgress bool) Report {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := Report{Seen: a.state.Version}
+	for _, at := range a.attempts {
+		if at.urgent || withProgress && (at.running || at.order.Task == Follow) {
+			r.Updates = append(r.Updates, at.update)
+		}
+	}
+	return r
+}
+
+// receive interrupts the tasks of canceled failbacks, and starts those that are due.
+func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s State, tasks *sync.WaitGroup) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.fetched = began
+	if s.Version != a.state.Version {
+		a.state = s
+	}
+	for group, at := range a.attempts {
+		at.urgent = at.urgent && !slices.Contains(sent.Updates, at.update)
+		wanted := slices.ContainsFunc(a.state.Orders, func(o Order) bool {
+			return o.Group == group && o.Failback == at.order.Failback && o.Canceled == at.order.Canceled
+		})
+		if !wanted && at.running {
+			at.cancel()
+		} else if !wanted {
+			delete(a.attempts, group)
+		}
+	}
+	for _, o := range a.state.Orders {
+		at := &attempt{order: o, running: true, update: Update{Failback: o.Failback, Group: o.Group, Task: o.Task}}
+		switch last := a.attempts[o.Group]; {
+		case o.Task == "":
+			continue
+		case last == nil:
+		case last.running || last.urgent:
+			continue
+		case last.order.Task == o.Task && time.Now().Before(last.retryAt):
+			continue
+		case last.order.Task == o.Task:
+			at.delay, at.update.Error = last.delay, last.update.Error
+		}
+		running, cancel := context.WithCancel(ctx)
+		at.cancel, a.attempts[o.Group] = cancel, at
+		tasks.Go(func() {
+			defer cancel()
+			result, err := a.do(running, at)
+			a.finish(at, result, err)
+		})
+	}
+}
+
+func (a *Agent) do(ctx context.Context, at *attempt) (Result, error) {
+	if slices.Contains([]Task{Compare, Save, Copy, Adopt}, at.order.Task) {
+		select {
+		case a.reads <- struct{}{}:
+			defer func() { <-a.reads }()
+		case <-ctx.Done():
+			return Result{}, ctx.Err()
+		}
+	}
+	began := time.Now()
+	return a.execute(ctx, at.order, func(p api.Progress) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		at.update.Done, at.update.Total = p.Done, p.Total
+		if time.Since(began) > progressInterval && at.update.Error != "" { // the retry has got past the error
+			at.update.Error, at.urgent = "", true
+		}
+	})
+}
+
+func (a *Agent) finish(at *attempt, result Result, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	defer a.signal()
+	at.running, at.urgent, at.update.Activity = false, true, Activity{}
+	switch {
+	case err == nil && at.order.Task == Follow:
+		at.retryAt, at.urgent, at.delay = time.Now().Add(pollActive), at.delay > 0, 0
+		return
+	case err == nil:
+		at.update.Result = &result
+		return
+	case errors.Is(err, ErrUnauthorized):
+		at.update.Unauthorized = true
+	default:
+		at.update.Error = err.Error()
+		if advice := api.ProblemOf(err).Action; !strings.Contains(at.update.Error, advice) {
+			at.update.Error += "; " + advice
+		}
+	}
+	at.delay = retryDelays.Next(at.delay)
+	at.retryAt = time.Now().Add(at.delay)
+}

@@ -1,0 +1,278 @@
+package failback
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// ErrChanged means that another node or call has changed the document.
+var ErrChanged = errors.New("the record of the failbacks has changed")
+
+// Store holds the document that lists all records. Its methods are called concurrently.
+type Store interface {
+	// Cached returns the document without a call. It may be outdated. An absent document is "".
+	Cached() string
+	// Load returns the current document.
+	Load(ctx context.Context) (string, error)
+	// Swap durably replaces the document, or returns ErrChanged.
+	Swap(ctx context.Context, before, after string) error
+}
+
+// Report is what a daemon sends to the Coordinator.
+type Report struct {
+	Updates []Update `json:"updates,omitempty"`
+	Cancel  string   `json:"cancel,omitempty"` // the ID of a failback
+	Seen    string   `json:"seen,omitempty"`   // the version of the daemon's latest State
+}
+
+// Update is the result or the progress of a task.
+type Update struct {
+	Failback string  `json:"failback"`
+	Group    string  `json:"group"`
+	Task     Task    `json:"task"`
+	Result   *Result `json:"result,omitempty"` // set if the task is finished
+	Activity
+}
+
+// State is the part of the failbacks that concerns one daemon. It has only its version if that equals Report.Seen.
+type State struct {
+	Version string            `json:"version"`
+	Runs    []api.FailbackRun `json:"runs,omitempty"`
+	Orders  []Order           `json:"orders,omitempty"`
+}
+
+// Order is a machine in whose failback a daemon has a role.
+type Order struct {
+	Failback string `json:"failback"`
+	Plan     string `json:"plan,omitempty"`
+	Role     Role   `json:"role"`
+	Task     Task   `json:"task,omitempty"` // empty while none is due
+	Canceled bool   `json:"canceled,omitempty"`
+	Facts
+}
+
+// Coordinator changes the records. Every node has one, and it has no state of its own.
+type Coordinator struct {
+	Store Store
+	// Event reports that a failback has reached a stage.
+	Event func(level, kind, text string)
+}
+
+// endedMax is the number of machines whose ended failbacks are kept.
+const endedMax = 100
+
+// records lists the failbacks, the newest first.
+type records []*Record
+
+func decode(document string) (all records, _ error) {
+	if err := json.Unmarshal([]byte(cmp.Or(document, "null")), &all); err != nil {
+		return nil, fmt.Errorf("the record of the failbacks: %w", err)
+	}
+	if slices.ContainsFunc(all, func(r *Record) bool { return r == nil || slices.Contains(r.Machines, nil) }) {
+		return nil, errors.New("the record of the failbacks has an empty entry")
+	}
+	return all, nil
+}
+
+func (all records) find(matches func(*Record) bool) *Record {
+	if i := slices.IndexFunc(all, matches); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// update applies change, which may be called several times, and then advances all records.
+func (c *Coordinator) update(ctx context.Context, change func(all *records, now time.Time) error) (records, error) {
+	for {
+		before, err := c.Store.Load(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all, err := decode(before)
+		if err != nil {
+			return nil, err
+		}
+		stages, now := map[string]string{}, time.Now().UTC()
+		for _, r := range all {
+			stages[r.ID] = r.stage()
+		}
+		if err := change(&all, now); err != nil || len(all) == 0 {
+			return nil, err
+		}
+		for _, r := range all {
+			r.advance(now)
+		}
+		after, err := json.Marshal(all)
+		if err != nil || string(after) == before {
+			return all, err
+		}
+		if err := c.Store.Swap(ctx, before, string(after)); errors.Is(err, ErrChanged) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		for _, r := range all {
+			if r.stage() != stages[r.ID] {
+				c.announce(r)
+			}
+		}
+		return all, nil
+	}
+}
+
+func (c *Coordinator) announce(r *Record) {
+	level := "info"
+	if r.Canceled != "" {
+		level = "warning"
+	}
+	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.Title(), r.stage(), r.Canceled), ": "))
+}
+
+// Begin records a new failback, for which it calls create. If the scope already has an unfinished one, it only changes its hold.
+func (c *Coordinator) Begin(ctx context.Context, in api.FailbackRequest, create func() (*Record, error)) error {
+	_, err := c.update(ctx, func(all *records, now time.Time) error {
+		if r := all.find(func(r *Record) bool { return r.FailbackScope == in.FailbackScope && r.Ended.IsZero() }); r != nil {
+			return r.repeat(in)
+		}
+		r, err := create()
+		if err != nil {
+			return err
+		}
+		for _, m := range r.Machines {
+			if err := all.checkIdle(m.Group); err != nil {
+				return err
+			}
+		}
+		r.FailbackScope, r.Hold, r.Started = in.FailbackScope, in.Hold, now
+		ended := 0
+		*all = append(records{r}, slices.DeleteFunc(*all, func(old *Record) bool {
+			if old.Ended.IsZero() {
+				return false
+			}
+			ended += len(old.Machines)
+			return ended > endedMax || old.FailbackScope == r.FailbackScope || slices.ContainsFunc(old.Machines, func(m *Machine) bool { return r.machine(m.Group) != nil })
+		})...)
+		return nil
+	})
+	return err
+}
+
+// repeat applies a further request to a failback that has begun.
+func (r *Record) repeat(in api.FailbackRequest) error {
+	refuse := func(why, advice, flag string) error {
+		return api.Advise(fmt.Errorf("%w: the failback of %s %s", api.ErrConflict, r.Title(), why), "%s", api.Step(advice, r.Command()+flag))
+	}
+	for _, to := range in.To {
+		home := to[strings.LastIndex(to, "=")+1:]
+		if !slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Home == home }) {
+			return refuse("has already begun with other hosts", "to choose the hosts again, first run", " --cancel")
+		}
+	}
+	switch {
+	case r.Canceled != "":
+		return refuse("is still being canceled", "to see its progress", " --status")
+	case in.Hold && !r.Stopping.IsZero():
+		return refuse("has already begun to shut the machines down", "to keep them at the standby site", " --cancel")
+	}
+	r.Hold = in.Hold
+	return nil
+}
+
+func (all records) checkIdle(group string) error {
+	r := all.find(func(r *Record) bool { return r.Ended.IsZero() && r.machine(group) != nil })
+	if r == nil {
+		return nil
+	}
+	advice := api.Step("wait for its end, or cancel it", r.Command()+" --cancel")
+	if !r.Switched.IsZero() || r.Canceled != "" {
+		advice = api.Step("wait for its end; only if one of its hosts is lost, give it up", r.Command()+" --cancel --force")
+	}
+	return api.Advise(fmt.Errorf("%w: machine %s is part of the failback of %s", api.ErrConflict, r.machine(group).Name, r.Title()), "%s", advice)
+}
+
+// CheckIdle returns an error if this node knows of an unfinished failback of a group's machine.
+func (c *Coordinator) CheckIdle(group string) error {
+	all, _ := decode(c.Store.Cached()) // a record that cannot be read gives no orders, and must not prevent a failover
+	return all.checkIdle(group)
+}
+
+// Abandon ends a failback at any stage, and leaves its machines as they are.
+func (c *Coordinator) Abandon(ctx context.Context, id string) error {
+	_, err := c.update(ctx, func(all *records, now time.Time) error {
+		if r := all.find(func(r *Record) bool { return r.ID == id && r.Ended.IsZero() }); r != nil {
+			r.cancel("an operator gave it up at the stage " + r.stage() + ", and its machines were left as they were")
+			r.Ended = now
+		}
+		return nil
+	})
+	return err
+}
+
+// Exchange records a daemon's report, and returns its state. A gateway can affect and see only the failbacks of its own machines.
+func (c *Coordinator) Exchange(ctx context.Context, caller Caller, in Report) (State, error) {
+	if in.Seen != "" && len(in.Updates) == 0 && in.Cancel == "" { // the polls of an idle daemon need no leader
+		all, err := decode(c.Store.Cached())
+		if s := all.state(caller); err == nil && s.Version == in.Seen && len(s.Orders) == 0 {
+			return State{Version: s.Version}, nil
+		}
+	}
+	all, err := c.update(ctx, func(all *records, now time.Time) error {
+		for _, r := range *all {
+			if r.ID == in.Cancel && len(r.describe(caller, now).Machines) > 0 {
+				if err := r.requestCancel(caller); err != nil {
+					return err
+				}
+			}
+			for _, u := range in.Updates {
+				if u.Failback == r.ID {
+					r.apply(caller, u, now)
+				}
+			}
+		}
+		return nil
+	})
+	s := all.state(caller)
+	if s.Version == in.Seen {
+		s = State{Version: s.Version}
+	}
+	return s, err
+}
+
+func (all records) state(caller Caller) (s State) {
+	now := time.Now()
+	for _, r := range all {
+		if run := r.describe(caller, now); len(run.Machines) > 0 {
+			s.Runs = append(s.Runs, run)
+		}
+		for _, m := range r.Machines {
+			role, involved := r.roleOf(caller, m)
+			o := Order{Failback: r.ID, Plan: r.Plan, Role: role, Canceled: r.Canceled != "", Facts: m.Facts}
+			if t := r.due(m, role, now); t != nil {
+				o.Task = t.name
+			}
+			if !caller.Node {
+				o.Place = Place{}
+			}
+			if involved && (r.Ended.IsZero() || o.Task != "") {
+				s.Orders = append(s.Orders, o)
+			}
+		}
+	}
+	s.Version = Digest(s)
+	return s
+}
+
+// Digest returns a short hash of the JSON form of v.
+func Digest[T any](v T) string {
+	text, _ := json.Marshal(v) // the callers' types have no value that fails
+	return fmt.Sprintf("%.16x", sha256.Sum256(text))
+}

@@ -1,0 +1,100 @@
+package failback
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func (r *Record) stage() string {
+	switch {
+	case r.Canceled != "" && r.Ended.IsZero():
+		return api.StageCanceling
+	case r.Canceled != "":
+		return api.StageCanceled
+	case !r.Ended.IsZero():
+		return api.StageDone
+	case r.all(Start):
+		return api.StageCleaning
+	case !r.Switched.IsZero():
+		return api.StageStarting
+	case !r.Stopping.IsZero():
+		return api.StageStopping
+	case !r.all(Prepare) || len(r.unauthorized()) > 0:
+		return api.StageWaiting
+	case r.Hold && r.all(Compare, Copy):
+		return api.StageHeld
+	}
+	return api.StageCopying
+}
+
+// unauthorized returns the gateways at which an administrator has yet to run the command.
+func (r *Record) unauthorized() (gateways []string) {
+	for _, m := range r.Machines {
+		if !m.has(Authorize) && r.Canceled == "" || m.Activity[AtHome].Unauthorized {
+			gateways = append(gateways, m.Home)
+		}
+		if m.Activity[AtStandby].Unauthorized {
+			gateways = append(gateways, m.Protector)
+		}
+	}
+	slices.Sort(gateways)
+	return slices.Compact(gateways)
+}
+
+// describe returns the failback with the machines that the caller may see.
+func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
+	out := api.FailbackRun{ID: r.ID, FailbackScope: r.FailbackScope, Node: r.Node, Stage: r.stage(), Reason: r.Canceled, Started: r.Started, Ended: r.Ended}
+	if gateways := r.unauthorized(); len(gateways) > 0 && r.Ended.IsZero() {
+		out.WaitsFor = gateways
+		out.Action = api.Step("to authorize the failback, run at "+english.PluralWord(len(gateways), "gateway", "")+" "+english.WordSeries(gateways, "and"), r.Command())
+	} else if out.Stage == api.StageHeld {
+		out.Action = api.Step("to shut the machines down and start them at home, run at node "+r.Node, r.Command())
+	}
+	stopped := r.latest(Stop)
+	for _, m := range r.Machines {
+		if m.has(Start) && m.Running {
+			downtime := m.Done[Start].Sub(stopped).Seconds()
+			out.Downtime = min(downtime, cmp.Or(out.Downtime, downtime))
+		}
+		if _, involved := r.roleOf(caller, m); involved || caller.Node {
+			out.Machines = append(out.Machines, r.describeMachine(m, now))
+		}
+	}
+	return out
+}
+
+func (r *Record) describeMachine(m *Machine, now time.Time) api.FailbackMachine {
+	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent}
+	for _, t := range r.tasks() {
+		if m.has(t.name) {
+			out.Finished = append(out.Finished, string(t.name))
+		} else if due := r.due(m, t.role, now); due != nil && due.name == t.name && r.Ended.IsZero() {
+			a := m.Activity[t.role]
+			if out.Progress.What == "" {
+				out.Progress = api.Progress{What: t.text, Done: a.Done, Total: a.Total, Unit: "bytes"}
+			}
+			if a.Error != "" && out.Error == "" {
+				out.Error = r.daemon(m, t.role).String() + ": " + a.Error
+			}
+		}
+	}
+	return out
+}
+
+// unfinished names a task that prevents the switch.
+func (r *Record) unfinished(now time.Time) string {
+	for _, m := range r.Machines {
+		for _, role := range roles {
+			if t := r.due(m, role, now); t != nil && t.name != Follow {
+				return strings.TrimSuffix("for machine "+m.Name+", "+r.daemon(m, role).String()+" was still "+t.text+": "+m.Activity[role].Error, ": ")
+			}
+		}
+	}
+	return "no task was due"
+}

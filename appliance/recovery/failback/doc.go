@@ -1,0 +1,15 @@
+// Package failback decides the order in which VMs return from the standby site to their original hosts.
+//
+// A failback is one [Record] in Raft. It lists the finished tasks of each machine, and the table in tasks.go says which tasks are due
+// next, and for whom: a provider node, the gateway that protects the machine at the standby site, or the gateway at home. Each of these
+// runs an [Agent], which sends its results to a [Coordinator] and receives its orders in reply. The sites never call each other's admin API.
+// Every task can be repeated, so a daemon resumes after a crash in the same way as it starts.
+//
+// # Invariants
+//
+//   - The switch and a cancellation are changes of the same record, so only one of them happens, and for all machines.
+//   - The switch needs every machine to be powered off at the standby site, and its images at home to equal its last point.
+//   - No machine starts at home before the switch, and none starts at the standby site after it.
+//   - An order is only a request. A [Gateway] changes a VM only under a [Permit] in its own data directory, and saves the unsent writes
+//     before it overwrites an image, whatever the orders say.
+package failback

@@ -1,0 +1,225 @@
+package failback
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Images are the original images of the VMs at home. Every method can be repeated after an interruption.
+type Images interface {
+	// Save powers the VM off, and saves the blocks that differ from a snapshot. If an earlier failback has already begun to overwrite
+	// the images, it returns p.Unsent.
+	Save(ctx context.Context, p Permit, snapshot string, report func(api.Progress)) (api.UnsentWrites, error)
+	// Sync makes the images equal to a point, or to the newest one for the zero point, and verifies them. The VM cannot be started
+	// from then on.
+	Sync(ctx context.Context, p Permit, point api.Point, report func(api.Progress)) error
+	// Release lets the VM run again, and starts it if run is set. It fails unless the cluster says that the machine lives here.
+	Release(ctx context.Context, p Permit, run bool) error
+	// Adopt returns when this gateway protects the VM.
+	Adopt(ctx context.Context, p Permit, report func(api.Progress)) error
+	// Unpin releases the point that Sync keeps for its next call.
+	Unpin(p Permit)
+}
+
+// Guests are the VMs at the standby site. Every method can be repeated after an interruption.
+type Guests interface {
+	// Find returns the protected VM of an order. planned means that a recovery plan has defined it, so that it belongs to the nodes.
+	Find(ctx context.Context, o Order) (_ Domain, planned bool, _ error)
+	// Compare compares the whole copy with the VM, and repairs it.
+	Compare(ctx context.Context, p Permit, report func(api.Progress)) error
+	// Round returns a committed point that has all writes before the call.
+	Round(ctx context.Context, p Permit) (api.Point, error)
+	Power(ctx context.Context, p Permit) (Power, error)
+	// Stop returns when the guest has shut down, and disables its autostart.
+	Stop(ctx context.Context, p Permit) error
+	// Seal powers the VM off, and returns a committed point that has all of its writes.
+	Seal(ctx context.Context, p Permit) (api.Point, error)
+	// Resume returns the VM to p.Power.
+	Resume(ctx context.Context, p Permit) error
+	// Undefine removes the domain, but no disk. It fails if the VM is running.
+	Undefine(ctx context.Context, p Permit) error
+	// Drop deletes this gateway's copy. It fails unless another gateway has the group.
+	Drop(ctx context.Context, p Permit) error
+}
+
+// Gateway does the tasks that its permits allow.
+type Gateway struct {
+	Permits Permits
+	Images  Images
+	Guests  Guests
+
+	mu sync.Mutex // held while a permit is replaced
+}
+
+// Permitted reports whether the failback of an order has been authorized.
+func (g *Gateway) Permitted(o Order) bool {
+	p, err := g.Permits.Load(o.Group)
+	return err == nil && p.covers(o)
+}
+
+// Permit authorizes the failback of an order to change a VM.
+func (g *Gateway) Permit(o Order, d Domain) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	earlier, _ := g.Permits.Load(o.Group) // a damaged permit is replaced
+	if earlier.covers(o) {
+		return nil
+	}
+	d.Create = d.Create || earlier.Domain.Create
+	return g.Permits.Store(Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Role: o.Role, Domain: d, Phase: granted, Unsent: earlier.Unsent})
+}
+
+// enter stores p with a new phase, unless a later failback has replaced it.
+func (g *Gateway) enter(p Permit, phase Phase) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch now, err := g.Permits.Load(p.Group); {
+	case err != nil || now.Failback == p.Failback && now.Phase == phase:
+		return err
+	case now.Failback != p.Failback:
+		return ErrUnauthorized
+	}
+	p.Phase = phase
+	return g.Permits.Store(p)
+}
+
+// allowed lists the phases in which a permit allows each task. They include the phase after the task, because its result may get lost.
+var allowed = map[Role]map[Task][]Phase{
+	AtHome: {
+		Authorize: {granted},
+		Save:      {granted, saved},
+		Copy:      {saved}, Follow: {saved}, CatchUp: {saved},
+		Finish:   {saved, complete},
+		Start:    {complete, started},
+		Adopt:    {started, ended},
+		Withdraw: {granted, saved, complete, started, ended},
+	},
+	AtStandby: {
+		Compare: {granted}, Round: {granted},
+		Stop:     {granted, stopping},
+		Seal:     {stopping, sealed},
+		Undefine: {sealed},
+		Drop:     {sealed, ended},
+		Resume:   {granted, stopping, sealed, ended},
+	},
+}
+
+// Execute is the Executor of a gateway.
+func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress)) (Result, error) {
+	if o.Task == Compare && o.Role == AtStandby && !g.Permitted(o) {
+		d, planned, err := g.Guests.Find(ctx, o)
+		if err == nil && planned {
+			err = g.Permit(o, d)
+		}
+		if err != nil {
+			return Result{}, err
+		}
+	}
+	switch p, err := g.Permits.Load(o.Group); {
+	case err != nil:
+		return Result{}, err
+	case !p.covers(o) && o.Canceled: // nothing was changed
+		return Result{}, nil
+	case !p.covers(o):
+		return Result{}, ErrUnauthorized
+	case !slices.Contains(allowed[p.Role][o.Task], p.Phase):
+		return Result{}, fmt.Errorf("%w: machine %s was left unchanged, because this gateway's record is in the phase %s, which does not allow the task %.20q",
+			api.ErrConflict, p.Machine, p.Phase, o.Task)
+	case p.Phase == ended:
+		return Result{}, nil
+	case p.Role == AtHome:
+		return g.atHome(ctx, o, p, report)
+	default:
+		return g.atStandby(ctx, o, p, report)
+	}
+}
+
+// enterAfter enters a phase if the work before it has succeeded.
+func (g *Gateway) enterAfter(work error, p Permit, phase Phase) error {
+	if work != nil {
+		return work
+	}
+	return g.enter(p, phase)
+}
+
+func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api.Progress)) (_ Result, err error) {
+	switch o.Task {
+	case Save:
+		if p.Phase == granted {
+			p.Unsent, err = g.Images.Save(ctx, p, o.Base, report)
+		}
+		return Result{Unsent: p.Unsent}, g.enterAfter(err, p, saved)
+	case Copy, CatchUp:
+		err = g.converge(ctx, p, report)
+	case Follow:
+		err = g.Images.Sync(ctx, p, api.Point{}, report)
+	case Finish:
+		if p.Phase == saved {
+			err = g.enterAfter(g.Images.Sync(ctx, p, o.Last, report), p, complete)
+		}
+	case Start:
+		if p.Phase == complete {
+			err = g.enterAfter(g.Images.Release(ctx, p, o.Running), p, started)
+		}
+	case Adopt:
+		err = g.Images.Adopt(ctx, p, report)
+		p.Unsent, p.Domain.Create = api.UnsentWrites{}, false // only a canceled failback passes them on to the next one
+		err = g.enterAfter(err, p, ended)
+	case Withdraw:
+		g.Images.Unpin(p)
+		err = g.enter(p, ended)
+	}
+	return Result{}, err
+}
+
+// shortSync is the duration of a copy after which little is left for the next one.
+const shortSync = 2 * time.Second
+
+// converge copies the newest point until that takes little time, or no less than before.
+func (g *Gateway) converge(ctx context.Context, p Permit, report func(api.Progress)) error {
+	for previous := time.Duration(0); ; {
+		began := time.Now()
+		err := g.Images.Sync(ctx, p, api.Point{}, report)
+		took := time.Since(began)
+		if err != nil || took < shortSync || previous > 0 && took > previous*9/10 {
+			return err
+		}
+		previous = took
+	}
+}
+
+func (g *Gateway) atStandby(ctx context.Context, o Order, p Permit, report func(api.Progress)) (result Result, err error) {
+	switch o.Task {
+	case Compare:
+		err = g.Guests.Compare(ctx, p, report)
+	case Round:
+		_, err = g.Guests.Round(ctx, p)
+	case Stop:
+		if p.Phase == granted {
+			p.Power, err = g.Guests.Power(ctx, p)
+		}
+		if err = g.enterAfter(err, p, stopping); err == nil {
+			result.Running, err = p.Power.Running, g.Guests.Stop(ctx, p)
+		}
+	case Seal:
+		if p.Phase == stopping {
+			p.Last, err = g.Guests.Seal(ctx, p)
+		}
+		result.Last, err = p.Last, g.enterAfter(err, p, sealed)
+	case Undefine:
+		err = g.Guests.Undefine(ctx, p)
+	case Drop:
+		err = g.enterAfter(g.Guests.Drop(ctx, p), p, ended)
+	case Resume:
+		if p.Phase != granted {
+			err = g.Guests.Resume(ctx, p)
+		}
+		err = g.enterAfter(err, p, ended)
+	}
+	return result, err
+}

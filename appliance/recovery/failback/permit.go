@@ -1,0 +1,64 @@
+package failback
+
+import (
+	"github.com/weirstor/weir/admin/api"
+)
+
+// Permit is a gateway's own record that one failback may change one of its VMs. It is specified in docs/format-failback.md.
+type Permit struct {
+	Failback string `json:"failback"`
+	Group    string `json:"group"`
+	Machine  string `json:"machine"` // the name of its group
+	Role     Role   `json:"role"`
+	Domain   Domain `json:"domain"`
+	Phase    Phase  `json:"phase"`
+
+	Unsent api.UnsentWrites `json:"unsent,omitzero"` // at home
+	Power  Power            `json:"power,omitzero"`  // at the standby site, before the shutdown
+	Last   api.Point        `json:"last,omitzero"`   // at the standby site
+}
+
+// Domain is a VM on the gateway's host.
+type Domain struct {
+	Libvirt string   `json:"libvirt"`
+	UUID    string   `json:"uuid"` // 32 hexadecimal digits
+	Exclude []string `json:"exclude,omitempty"`
+	Dir     string   `json:"dir,omitempty"` // for new images
+
+	// Create means that the host did not have the VM. The other fields are only for that case.
+	Create    bool   `json:"create,omitempty"`
+	Name      string `json:"name,omitempty"`
+	Autostart bool   `json:"autostart,omitempty"`
+}
+
+// Power is the state to which a cancellation returns a VM.
+type Power struct {
+	Running   bool `json:"running,omitempty"`
+	Autostart bool `json:"autostart,omitempty"`
+}
+
+// Phase says which tasks a Permit allows. It never goes back.
+type Phase string
+
+// The phases at home are granted, saved, complete, started and ended. Those at the standby site are granted, stopping, sealed and ended.
+const (
+	granted  Phase = "granted"
+	saved    Phase = "saved"    // the images may be overwritten
+	complete Phase = "complete" // they equal the last point, and are not written again
+	started  Phase = "started"
+	stopping Phase = "stopping" // the VM may be off
+	sealed   Phase = "sealed"   // it is off, and the cluster has all its writes
+	ended    Phase = "ended"
+)
+
+// Permits stores the latest Permit of each machine. Its methods are called concurrently.
+type Permits interface {
+	// Load returns the zero Permit if a group has none.
+	Load(group string) (Permit, error)
+	// Store returns when the Permit is durable.
+	Store(p Permit) error
+}
+
+func (p Permit) covers(o Order) bool {
+	return p.Failback != "" && p.Failback == o.Failback && p.Role == o.Role
+}

@@ -1,0 +1,206 @@
+package failback
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// patience is how long machines stay off for a failback that makes no progress.
+const patience = 10 * time.Minute
+
+// Record is one failback in the document that docs/format-failback.md specifies. Its times are those of the nodes.
+type Record struct {
+	ID string `json:"id"`
+	api.FailbackScope
+	Node     string     `json:"node"`
+	Hold     bool       `json:"hold,omitempty"`
+	Machines []*Machine `json:"machines"`
+
+	Started  time.Time `json:"started"`
+	Stopping time.Time `json:"stopping,omitzero"` // from then on, machines may be off
+	Switched time.Time `json:"switched,omitzero"`
+	Ended    time.Time `json:"ended,omitzero"`
+	Canceled string    `json:"canceled,omitempty"` // the reason
+}
+
+// Machine is the state of one machine in a Record.
+type Machine struct {
+	Facts
+	Step  int     `json:"step"`                    // machines start in ascending order of their steps
+	Delay float64 `json:"delay_seconds,omitempty"` // between its start and that of the next step
+
+	Done     map[Task]time.Time `json:"done,omitempty"`
+	Activity map[Role]Activity  `json:"activity,omitempty"`
+}
+
+// Facts are the inputs of a machine's tasks.
+type Facts struct {
+	Name      string `json:"name"`
+	Group     string `json:"group"` // UUID
+	GroupName string `json:"group_name"`
+	Home      string `json:"home"` // gateway
+	Place     Place  `json:"place,omitzero"`
+	Result
+}
+
+// Place is the storage on which a machine runs at the standby site. Only nodes learn it.
+type Place struct {
+	Term  uint64 `json:"term"` // of the failover
+	Disks []Disk `json:"disks,omitempty"`
+	Clone string `json:"clone,omitempty"`
+}
+
+// Disk is a file or device at a node.
+type Disk struct {
+	Volume string `json:"volume"`
+	Node   string `json:"node"`
+	Kind   string `json:"kind"`
+	Path   string `json:"path"`
+}
+
+// Result holds the outputs of tasks. Each field is set by one task.
+type Result struct {
+	Protector string           `json:"protector,omitempty"` // Prepare: the gateway at the standby site
+	Base      string           `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
+	Unsent    api.UnsentWrites `json:"unsent,omitzero"`     // Save
+	Running   bool             `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again
+	Last      api.Point        `json:"last,omitzero"`       // Seal: the point that has all writes
+}
+
+// Activity describes a task that is not finished.
+type Activity struct {
+	Done         int64  `json:"done,omitempty"` // bytes
+	Total        int64  `json:"total,omitempty"`
+	Error        string `json:"error,omitempty"`
+	Unauthorized bool   `json:"unauthorized,omitempty"` // the task waits for a Permit
+}
+
+func (m *Machine) has(t Task) bool { return !m.Done[t].IsZero() }
+
+// all reports whether every machine has finished the tasks.
+func (r *Record) all(tasks ...Task) bool {
+	return !slices.ContainsFunc(r.Machines, func(m *Machine) bool {
+		return slices.ContainsFunc(tasks, func(t Task) bool { return !m.has(t) })
+	})
+}
+
+func (r *Record) machine(group string) *Machine {
+	if i := slices.IndexFunc(r.Machines, func(m *Machine) bool { return m.Group == group }); i >= 0 {
+		return r.Machines[i]
+	}
+	return nil
+}
+
+// latest returns the last time at which a machine finished one of the tasks.
+func (r *Record) latest(tasks ...Task) (latest time.Time) {
+	for _, m := range r.Machines {
+		for _, t := range tasks {
+			if m.Done[t].After(latest) {
+				latest = m.Done[t]
+			}
+		}
+	}
+	return latest
+}
+
+// apply records an update, unless it is about a task that is not due for the caller.
+func (r *Record) apply(caller Caller, u Update, now time.Time) {
+	m := r.machine(u.Group)
+	if m == nil {
+		return
+	}
+	role, _ := r.roleOf(caller, m)
+	if t := r.due(m, role, now); t == nil || t.name != u.Task {
+		return
+	}
+	if u.Result == nil || u.Task == Follow {
+		if m.Activity == nil {
+			m.Activity = map[Role]Activity{}
+		}
+		u.Error = clip(u.Error)
+		m.Activity[role] = u.Activity
+		return
+	}
+	switch u.Task {
+	case Prepare:
+		m.Protector, m.Base = u.Result.Protector, u.Result.Base
+	case Save:
+		unsent := u.Result.Unsent
+		m.Unsent = api.UnsentWrites{Bytes: unsent.Bytes, Snapshot: clip(unsent.Snapshot)}
+		for _, file := range unsent.Files[:min(len(unsent.Files), filesMax)] {
+			m.Unsent.Files = append(m.Unsent.Files, clip(file))
+		}
+	case Stop:
+		m.Running = u.Result.Running
+	case Seal:
+		m.Last = api.Point{End: u.Result.Last.End, Digest: clip(u.Result.Last.Digest)}
+	}
+	if m.Done == nil {
+		m.Done = map[Task]time.Time{}
+	}
+	m.Done[u.Task] = now
+	delete(m.Activity, role)
+}
+
+// filesMax limits the files of a machine that a record lists.
+const filesMax = 32
+
+// clip limits a text that a gateway puts into Raft.
+func clip(text string) string { return fmt.Sprintf("%.800s", text) }
+
+// advance makes the decisions that concern all machines.
+func (r *Record) advance(now time.Time) {
+	switch {
+	case !r.Ended.IsZero():
+	case r.Canceled != "":
+		if r.all(Tidy) && (r.Stopping.IsZero() || r.all(Resume)) {
+			r.Ended = now
+		}
+	case !r.Switched.IsZero():
+		if r.all(Drop, Recycle, Tidy) {
+			r.Ended = now
+		}
+	case r.all(Finish):
+		r.Switched = now
+	case r.Stopping.IsZero():
+		r.beginStopping(now)
+	case now.Sub(r.latest(CatchUp, Stop, Seal, Finish)) > patience:
+		r.cancel(fmt.Sprintf("there was no progress for %.0f minutes while the machines were being shut down; %s", patience.Minutes(), r.unfinished(now)))
+	}
+}
+
+// beginStopping begins the downtime once all gateways have recently shown that they are running and have caught up.
+func (r *Record) beginStopping(now time.Time) {
+	for _, m := range r.Machines {
+		if r.Hold || m.has(CatchUp) && now.Sub(m.Done[CatchUp]) > patience {
+			delete(m.Done, Round)
+			delete(m.Done, CatchUp)
+		}
+	}
+	if r.all(CatchUp) {
+		r.Stopping = now
+	}
+}
+
+func (r *Record) cancel(reason string) {
+	r.Canceled = reason
+	for _, m := range r.Machines {
+		m.Activity = nil
+	}
+}
+
+// requestCancel cancels the failback, unless that is too late.
+func (r *Record) requestCancel(by Caller) error {
+	switch {
+	case r.Canceled != "":
+	case !r.Switched.IsZero():
+		return api.Advise(fmt.Errorf("%w: the failback of %s cannot be canceled, because its machines have been switched to their home hosts", api.ErrConflict, r.Title()),
+			"%s", api.Step("to see its progress", r.Command()+" --status"))
+	default:
+		r.cancel("an operator canceled it at " + by.String())
+	}
+	return nil
+}

@@ -1,0 +1,206 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/backoff"
+)
+
+// vmFailback holds the flags of weir failback.
+type vmFailback struct {
+	remote                             cli.Remote
+	in                                 api.FailbackRequest
+	yes, dryRun, status, cancel, force bool
+}
+
+// FailbackCommand returns weir failback.
+func FailbackCommand() *cobra.Command {
+	var b vmFailback
+	c := &cobra.Command{Use: "failback [MACHINE]", Short: "Return failed-over VMs to their original hosts, images and domains", Args: cobra.MaximumNArgs(1),
+		Long: "Run this on a provider node, and then on the gateway of each home host, where it authorizes overwriting the VMs. Weir copies\n" +
+			"the differences while the machines run, shuts them down, and starts them at home. The command returns when the failback has\n" +
+			"ended or needs another command. If it is interrupted, the failback continues. Without a machine or a plan, it lists the failbacks.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				b.in.Machine = args[0]
+			}
+			if err := b.check(c); err != nil {
+				return err
+			}
+			return b.remote.Do(func(d *client.Client) error { return b.run(c, d) })
+		}}
+	b.remote.AddFlags(c)
+	f := c.Flags()
+	f.StringVar(&b.in.Plan, "plan", "", "all VMs of the recovery `PLAN` that run at the standby site")
+	f.StringArrayVar(&b.in.To, "to", nil, "at the node: return to the `GATEWAY` of a replacement host; OLD=NEW replaces only one host")
+	f.BoolVar(&b.in.Hold, "hold", false, "at the node: only copy; repeat the command without this flag to shut the machines down")
+	f.BoolVar(&b.yes, "yes", false, "at a gateway: do not ask")
+	f.BoolVar(&b.dryRun, "dry-run", false, "at a gateway: only show what the failback would change on its host")
+	f.StringVar(&b.in.Dir, "dir", "", "at a gateway: the `DIR` for the images of VMs that its host does not have (default: libvirt's default pool)")
+	f.StringVar(&b.in.Libvirt, "libvirt", "", "at the gateway of a replacement host: the `URI` of libvirt (default qemu:///system)")
+	f.BoolVar(&b.status, "status", false, "only show the progress and the next command")
+	f.BoolVar(&b.cancel, "cancel", false, "keep the machines at the standby site; possible until the switch")
+	f.BoolVar(&b.force, "force", false, "with --cancel at the node: give up at any stage, and leave all machines as they are")
+	return c
+}
+
+func (b *vmFailback) check(c *cobra.Command) error {
+	starts := slices.ContainsFunc([]string{"to", "hold", "yes", "dry-run", "dir", "libvirt"}, c.Flags().Changed)
+	switch {
+	case b.in.Plan != "" && b.in.Machine != "", b.in.Plan == "" && b.in.Machine == "" && (starts || b.cancel || c.Flags().Changed("plan")):
+		return fmt.Errorf("%w: give either a machine, or --plan with the name of a plan", exit.ErrUsage)
+	case b.force && !b.cancel:
+		return fmt.Errorf("%w: --force needs --cancel", exit.ErrUsage)
+	case b.status && b.cancel, starts && (b.status || b.cancel):
+		return fmt.Errorf("%w: --status and --cancel cannot be combined with each other, or with the flags that start a failback", exit.ErrUsage)
+	}
+	return nil
+}
+
+func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
+	var run api.FailbackRun
+	switch {
+	case b.in.FailbackScope == api.FailbackScope{}:
+		return b.list(c, d)
+	case b.status:
+		run, err = b.latest(c, d)
+	case b.cancel:
+		run, err = client.Do(c.Context(), d, calls.CancelFailback, calls.With[api.FailbackCancel]{Body: api.FailbackCancel{FailbackScope: b.in.FailbackScope, Force: b.force}})
+	default:
+		run, err = b.request(c, d)
+	}
+	follows := !b.status && !b.dryRun
+	if err == nil && follows {
+		run, err = b.follow(c, d, run)
+	}
+	if err == nil {
+		err = b.remote.Print(c, run, func(p *output.Printer) { showFailbackRun(p, run) })
+	}
+	switch {
+	case err != nil || !follows || run.Action != "":
+		return err
+	case run.Ended.IsZero():
+		return api.Advise(errors.New("a task of the failback keeps failing; it is retried until you have removed the cause"), "%s", api.Step("to see the progress", run.Command()+" --status"))
+	case run.Stage == api.StageCanceled && !b.cancel:
+		return fmt.Errorf("the failback of %s was canceled", run.Title())
+	}
+	return nil
+}
+
+func (b *vmFailback) list(c *cobra.Command, d *client.Client) error {
+	list, err := client.Do(c.Context(), d, calls.ListFailbackRuns, calls.None{})
+	if err != nil {
+		return err
+	}
+	return b.remote.Print(c, list, func(p *output.Printer) {
+		if len(list.Items) == 0 {
+			render.Advice(p, "", api.Step("there is no failback; to start one, run at a provider node", "weir failback --plan PLAN"))
+		}
+		for _, run := range list.Items {
+			showFailbackRun(p, run)
+			p.Line("")
+		}
+	})
+}
+
+func (b *vmFailback) latest(c *cobra.Command, d *client.Client) (api.FailbackRun, error) {
+	list, err := client.Do(c.Context(), d, calls.ListFailbackRuns, calls.None{})
+	if err != nil {
+		return api.FailbackRun{}, err
+	}
+	return b.in.Find(list.Items)
+}
+
+// request starts the failback at a node. At a gateway, it shows the effects and has them confirmed.
+func (b *vmFailback) request(c *cobra.Command, d *client.Client) (api.FailbackRun, error) {
+	if b.dryRun {
+		if st, err := d.Status(c.Context()); err != nil || st.Role == api.RoleProvider {
+			return api.FailbackRun{}, cmp.Or(err, fmt.Errorf("%w: --dry-run is for a gateway; the command at a node changes no machine by itself", exit.ErrUsage))
+		}
+	}
+	in := calls.With[api.FailbackRequest]{Body: b.in}
+	run, err := client.Do(c.Context(), d, calls.RequestFailback, in)
+	if err != nil || run.Confirmation == "" || b.dryRun {
+		return run, err
+	}
+	if !b.remote.JSON || !b.yes {
+		for _, effect := range run.Effects {
+			fmt.Fprintln(c.ErrOrStderr(), output.Escape(effect, ""))
+		}
+	}
+	if !b.yes && !(cli.AtTerminal(c) && cli.Confirmed(c, "Authorize this?")) {
+		return run, api.Advise(fmt.Errorf("%w: the failback was not authorized, and nothing was changed", exit.ErrUsage), "to authorize it, add --yes")
+	}
+	in.Body.Authorize = run.Confirmation
+	return client.Do(c.Context(), d, calls.RequestFailback, in)
+}
+
+const (
+	failbackPoll     = 500 * time.Millisecond
+	failbackPatience = time.Minute // with a task that fails, or a daemon that does not answer
+)
+
+// follow returns when the failback has ended, needs a command, or keeps failing.
+func (b *vmFailback) follow(c *cobra.Command, d *client.Client, run api.FailbackRun) (api.FailbackRun, error) {
+	bar := output.NewBar(c.ErrOrStderr(), b.remote.JSON)
+	defer bar.Close()
+	var err error
+	for healthy := time.Now(); run.Ended.IsZero() && run.Action == "" && time.Since(healthy) < failbackPatience; {
+		progress := run.Progress()
+		if bar.Report(progress); err == nil && progress.Waiting == "" {
+			healthy = time.Now()
+		}
+		if err := backoff.Sleep(c.Context(), failbackPoll); err != nil {
+			return run, err
+		}
+		var next api.FailbackRun
+		if next, err = b.latest(c, d); err == nil {
+			run = next
+		}
+	}
+	return run, err
+}
+
+func showFailbackRun(p *output.Printer, run api.FailbackRun) {
+	p.Line("Failback of %s: %s", run.Title(), run.Text())
+	p.Line("")
+	p.Row("MACHINE", "HOME", "TASK")
+	for _, m := range run.Machines {
+		task := cmp.Or(m.Progress.What, "-")
+		if m.Progress.Total > 0 {
+			task += fmt.Sprintf(", %d%%", 100*m.Progress.Done/m.Progress.Total)
+		}
+		p.Row(m.Name, m.Home, task)
+	}
+	notes := slices.Concat(run.Notes, run.Effects)
+	for _, m := range run.Machines {
+		if u := m.Unsent; len(u.Files) > 0 {
+			notes = append(notes, api.Step(fmt.Sprintf("%s had %s of unsent writes; they are saved on its home host, as overlays of snapshot %s", m.Name, output.Size(u.Bytes), u.Snapshot), u.Files...))
+		}
+		if m.Error != "" {
+			notes = append(notes, m.Name+", at "+m.Error)
+		}
+	}
+	if run.Downtime > 0 {
+		notes = append(notes, fmt.Sprintf("%.1f s passed between the last shutdown and the first start", run.Downtime))
+	}
+	for _, note := range append(notes, run.Action) {
+		if note != "" {
+			p.Line("")
+			render.Advice(p, "", note)
+		}
+	}
+}
