@@ -124,7 +124,7 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 		case len(standbyGateways(st, node)) == 0:
 			return nil, api.Advise(unprotected, "%s", api.Step("run a gateway on the machine's host, and put it into the node's site", "weir cluster site standby GATEWAY --node "+shell.Word(node)))
 		case time.Since(began) > adoptionWait:
-			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run at the gateway on its host", "weir protect vm DOMAIN --adopt --as "+shell.Word(o.Name)))
+			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run at the gateway on its host", "weir protect vm DOMAIN --adopt"))
 		}
 		if err := backoff.Sleep(ctx, statusPoll); err != nil {
 			return nil, err

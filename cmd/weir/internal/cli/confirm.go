@@ -12,15 +12,13 @@ import (
 
 // Confirmed asks a question at a terminal. Without a terminal it reports true, because scripts cannot answer.
 func Confirmed(c *cobra.Command, question string) bool {
-	in, isFile := c.InOrStdin().(*os.File)
-	out, isFileToo := c.ErrOrStderr().(*os.File)
-	if !isFile || !isFileToo || !isatty.IsTerminal(in.Fd()) || !isatty.IsTerminal(out.Fd()) {
+	if !AtTerminal(c) {
 		return true
 	}
-	fmt.Fprintf(out, "%s [y/N] ", question)
+	fmt.Fprintf(c.ErrOrStderr(), "%s [y/N] ", question)
 	answers := make(chan string, 1)
 	go func() { // a read from a terminal cannot be cancelled, and ends with the process
-		line, _ := bufio.NewReader(in).ReadString('\n')
+		line, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n')
 		answers <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -29,4 +27,11 @@ func Confirmed(c *cobra.Command, question string) bool {
 	case <-c.Context().Done():
 		return false
 	}
+}
+
+// AtTerminal reports whether a user can see and answer a question.
+func AtTerminal(c *cobra.Command) bool {
+	in, isFile := c.InOrStdin().(*os.File)
+	out, isFileToo := c.ErrOrStderr().(*os.File)
+	return isFile && isFileToo && isatty.IsTerminal(in.Fd()) && isatty.IsTerminal(out.Fd())
 }

@@ -168,6 +168,7 @@ func (b *vmFailback) follow(c *cobra.Command, d *client.Client, run api.Failback
 		}
 		var next api.FailbackRun
 		if next, err = b.latest(c, d); err == nil {
+			next.Notes = run.Notes
 			run = next
 		}
 	}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 
-	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
@@ -122,16 +120,10 @@ func (r *command) confirm(c *cobra.Command, plan api.MachineRestored) error {
 	case plan.Running && !r.request.Stop:
 		return api.Advise(fmt.Errorf("%w: VM %s is running, and was not changed", api.ErrConflict, plan.Domain), "shut it down, or add --stop")
 	case r.yes:
-	case r.remote.JSON || !atTerminal(c):
+	case r.remote.JSON || !cli.AtTerminal(c):
 		return api.Advise(fmt.Errorf("%w: nothing was changed, because there is no terminal at which to ask", exit.ErrUsage), "to restore without the question, add --yes")
 	case !cli.Confirmed(c, "Restore it?"):
 		return errors.New("the restore was not confirmed, and nothing was changed")
 	}
 	return nil
-}
-
-func atTerminal(c *cobra.Command) bool {
-	in, _ := c.InOrStdin().(*os.File)
-	out, _ := c.ErrOrStderr().(*os.File)
-	return isatty.IsTerminal(in.Fd()) && isatty.IsTerminal(out.Fd())
 }
