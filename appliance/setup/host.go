@@ -117,7 +117,7 @@ var plainPath = regexp.MustCompile(`^(/[\w.+-]+)+$`)
 // unusable lists the directories that the sandbox hides or protects, that QEMU cannot enter, or that a reboot empties.
 var unusable = []string{"/boot", "/dev", "/etc", "/home", "/proc", "/root", "/run", "/sys", "/tmp", "/usr", "/var/lib/weir", "/var/tmp"}
 
-// checkNewDirectory refuses a directory that cannot work, and one with files, which Weir must not take from their owner.
+// checkNewDirectory refuses a directory that cannot work, and one with the files of another user, which Weir must not take over.
 func checkNewDirectory(flag, dir string) error {
 	refuse := func(why string) error {
 		return api.Advise(fmt.Errorf("%w: the directory %s cannot be used: %s", api.ErrInvalid, dir, why), "nothing was changed; give a new or empty directory with %s", flag)
@@ -129,6 +129,10 @@ func checkNewDirectory(flag, dir string) error {
 		if strings.HasPrefix(resolveLinks(dir)+"/", parent+"/") {
 			return refuse("the service and QEMU cannot share files in " + parent)
 		}
+	}
+	account, unknown := service.LookupUser()
+	if owner, mode, _ := ownerOf(dir); unknown == nil && mode.IsDir() && owner == account { // as after a purge
+		return nil
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
