@@ -17,7 +17,6 @@ import (
 // TestSourceUnderAppArmor sets up a source host in an emulated guest, whose kernel enforces the profiles of libvirt and QEMU.
 //
 //weir:full-only
-//weir:no-race
 func TestSourceUnderAppArmor(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "busybox", "mke2fs")
 	l, dir := newLab(t), t.TempDir()

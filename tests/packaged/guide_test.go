@@ -25,7 +25,6 @@ func (l *lab) startSites() (standby, source *host) {
 // TestGuideFromThePackage runs the commands of many-machines.md unchanged.
 //
 //weir:full-only
-//weir:no-race
 func TestGuideFromThePackage(t *testing.T) {
 	testenv.Need(t, guest.DiskTools...)
 	l := newLab(t)
@@ -52,10 +51,18 @@ func TestGuideFromThePackage(t *testing.T) {
 	next("recovery new")
 	next("drill")
 
+	source.run("weir snapshot create db-vda@good")
+	source.inGuest("db", "echo mistake >>/history")
+	page.Replace("TIME", "good")
+	next("restore")
+	next("virsh start")
+	source.inGuest("db", "echo restored >>/history; cat /history", "first\nrestored\n")
+	source.run("weir snapshot create db-vda@restored")
+
 	source.run("ip link set eth0 down; virsh destroy db")
 	standby.await("weir status | grep unreachable")
 	next("failover")
-	standby.inGuest("$(virsh list --name)", "cat /history", "first\n")
+	standby.inGuest("$(virsh list --name)", "echo away >>/history; cat /history", "first\nrestored\naway\n")
 }
 
 // inGuest waits for the agent of a domain, runs a script in the guest, and syncs. The script must print want, if that is given.

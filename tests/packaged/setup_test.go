@@ -17,7 +17,6 @@ const (
 // TestSetUp covers what the manual's page does not: mistakes, repetition, repair, who can read a machine, and the purge.
 //
 //weir:full-only
-//weir:no-race
 func TestSetUp(t *testing.T) {
 	standby, source := newLab(t).startSites()
 	standby.run("weir setup standby --dry-run", "Create /srv/standby")

@@ -1,8 +1,8 @@
 # Continues overlay.sh, and writes a disk image whose systemd runs /mnt/test.sh.
 cat >etc/systemd/system/test.service <<'UNIT'
 [Unit]
-Wants=dbus.service libvirtd.service
-After=dbus.service libvirtd.service
+Wants=polkit.service libvirtd.service
+After=polkit.service libvirtd.service
 SuccessAction=poweroff-immediate
 [Service]
 Type=oneshot
