@@ -46,6 +46,7 @@ func startPlanSites(t *testing.T) planSites {
 	s.other = start(t, ctx, spec("p2", "provider", "--listen", p2, "--join", p1))
 	s.gateway = start(t, ctx, spec("gw", "gateway", "--providers", p2, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--epoch", "200ms"))
 	s.addBlankMachines(t, 2)
+	weir(t, ctx, s.node, "cluster", "site", "standby", "--node", "p1", "--node", "p2")
 	for _, name := range []string{"m0", "m1"} {
 		weir(t, ctx, s.gateway, "disk", "add", name, "raw", filepath.Join(s.dir, name+"-standby.img"), "--node", "p1")
 	}

@@ -164,9 +164,12 @@ func (v view) judge(out *api.MachineStatus, g api.Group, seen *rpc.GroupStatus) 
 	}
 	switch {
 	case len(out.Copies) > 0:
-		other := out.Copies[0]
+		other, verb := out.Copies[0], "shutdown"
+		if other.Power == rpc.SightingPaused {
+			verb = "destroy"
+		}
 		if set(api.MachineTwoCopies, describe.TwoCopies(m), "", ""); other.Domain != "" && other.Libvirt != "" {
-			out.Next, out.NextAt = shell.Join("virsh", "-c", other.Libvirt, "destroy", "--domain", other.Domain), other.Where()
+			out.Next, out.NextAt = shell.Join("virsh", "-c", other.Libvirt, verb, "--domain", other.Domain), other.Where()
 		}
 		return
 	case describe.FailoverTerm(seen) != 0 || g.Elsewhere != nil && g.Elsewhere.FailedOver:

@@ -25,12 +25,14 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 	proto.Merge(next, old)
 	next.Protector = ""
 	place := &rpc.MachinePlace{Since: max(now.UnixNano(), old.GetLive().GetSince()+1), Term: g.Term + 1}
+	undoes := rights.SameSite(s, next.GetHome().GetGateway(), open.GatewayName) || open.GatewayName == g.GatewayName && s.HasNoWriter(g.ID)
 	switch restore := r.GetReplace() && !r.GetApart(); {
 	case open.Gateway == chain.FailedOver(g.ID):
 		if caller.Role == rights.Node {
 			place.Node = caller.Name
 		}
-		if next.Live = place; next.Kind == "" {
+		moved := old.GetLive().GetCutover() && g.GatewayName != old.GetHome().GetGateway() // it will return to its new host
+		if next.Live = place; next.Kind == "" || moved {
 			next.Home = &rpc.MachineHome{Gateway: g.GatewayName}
 		}
 	case old == nil, chain.HandedOver(g.Head, open.Gateway):
@@ -39,7 +41,7 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 		next.Live = cutoverPlace(s, g, place)
 	case len(r.GetImages()) > 0: // the machine's disks become the gateway's volumes, which it attaches from now on
 		next.Kind, next.Live, next.Home = "", nil, &rpc.MachineHome{Gateway: open.GatewayName}
-	case next.Live == nil, !rights.SameSite(s, next.GetHome().GetGateway(), open.GatewayName), restore && next.Kind != "":
+	case next.Live == nil, !undoes, restore && next.Kind != "":
 		// The machine stays where it is. A copy that is restored for a protector does not run.
 	case next.Live.GetRunning() && !restore:
 		return nil, fmt.Errorf("%w: machine %s is running at node %s", rpc.ErrOwned, next.Name, next.Live.GetNode())

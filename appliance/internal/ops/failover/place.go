@@ -13,12 +13,19 @@ import (
 )
 
 // fenceTerm returns the term that identifies this node's records of the group's failover, or 0 if the group has yet to be fenced. A
-// machine that is protected again at this node's site has still been failed over, but another node can fail it over once more.
+// machine that is protected again at this node's site has still been failed over, unless this node has new standby disks for it. Any
+// other node can fail it over once more.
 func (s standbySite) fenceTerm(g *rpc.GroupStatus) uint64 {
-	if describe.Adopted(g) && (s.again || g.GetMachine().GetLive().GetNode() != s.node) {
+	if describe.Adopted(g) && (s.again || g.GetMachine().GetLive().GetNode() != s.node || s.hasStandby(g)) {
 		return 0
 	}
 	return describe.FailoverTerm(g)
+}
+
+func (s standbySite) hasStandby(g *rpc.GroupStatus) bool {
+	id := describe.UUID(g.GetGroup())
+	// A failover to a chosen point leaves the earlier standby disks attached.
+	return !g.GetMachine().GetLive().GetPoint().GetChosen() && slices.ContainsFunc(s.disks, func(d api.Disk) bool { return d.GroupID == id && d.Node == s.node })
 }
 
 // handedOut reports whether a machine may have been started at a place. A place gets its disks before they are released.
@@ -38,7 +45,7 @@ func (f *failover) checkOneCopy() error {
 		return nil
 	case f.site.elsewhere(f.group):
 		return f.secondCopy(live)
-	case live.GetNode() == f.site.node && (f.site.again || f.planned != nil && f.planned.Chosen) && f.site.inUse(live),
+	case live.GetNode() == f.site.node && (describe.Adopted(f.group) || f.planned != nil && f.planned.Chosen) && f.site.inUse(live),
 		live.GetNode() != f.site.node && live.GetRunning() && describe.Adopted(f.group):
 		return api.Advise(fmt.Errorf("%w: the machine of group %s is running at %s", api.ErrConflict, f.plan.Name, describe.Place(live).Text()),
 			"shut it down before you fail it over again; if that host is lost, add --force")

@@ -49,6 +49,13 @@ func TestOneLiveCopy(t *testing.T) {
 		s.must(qemu.Close())
 		s.succeeds(good, "clone 10")
 	})
+	scenario(t, "protected again with new standby disks", func(s *fakeSite) {
+		s.succeeds(request{})
+		s.takeBack()
+		s.shop.Machine.Kind = api.SourceServer
+		s.attach(s.shop, idOf("shopdb"), "db", "/new")
+		s.succeeds(request{Without: []string{"log"}}, "fence shop", "detach db")
+	})
 	scenario(t, "during a failback", func(s *fakeSite) {
 		s.Busy = func(string) error { return errors.New("it is returning") }
 		s.refuses(request{}, "returning")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -90,7 +91,10 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 		}
 		_, err = s.cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
 			if live := record.GetLive(); live != nil && live.GetSince() == seen.GetSince() {
-				live.Hypervisor, live.Libvirt, live.Domain, live.Run = m.Hypervisor, s.proc.Config.Hypervisors[m.Hypervisor].Libvirt, m.Domain, r.ID
+				live.Hypervisor, live.Domain, live.Run = m.Hypervisor, m.Domain, r.ID
+				if s.proc.Config.Hypervisors[m.Hypervisor].Libvirt == virt.SystemURI { // gateways read the record, and must learn no address
+					live.Libvirt = virt.SystemURI
+				}
 				live.Running = live.Running || succeeded(m.Result)
 			}
 			return nil
