@@ -158,9 +158,9 @@ func (v view) judge(out *api.MachineStatus, g api.Group, seen *rpc.GroupStatus) 
 		out.State, out.Reason, out.Next, out.NextAt = state, reason, next, at
 	}
 	m, r, gateway := seen.GetMachine(), g.Recovery, "gateway "+seen.GetGatewayName()
-	subject, details := shell.Word(out.Name), "weir protect show "+shell.Word(seen.GetName())
+	quotedSubject, details := shell.Word(out.Name), "weir protect show "+shell.Word(seen.GetName())
 	if out.Plan != "" {
-		subject = "--plan " + shell.Word(out.Plan)
+		quotedSubject = "--plan " + shell.Word(out.Plan)
 	}
 	switch {
 	case len(out.Copies) > 0:
@@ -175,12 +175,12 @@ func (v view) judge(out *api.MachineStatus, g api.Group, seen *rpc.GroupStatus) 
 	case describe.FailoverTerm(seen) != 0 || g.Elsewhere != nil && g.Elsewhere.FailedOver:
 		set(api.MachineFailedOver, cmp.Or(r.Reason, "it is protected at the standby site"), firstCommand(r.Action), "a gateway that can reach its disks")
 		if out.Kind == api.SourceVM {
-			out.Next, out.NextAt = "weir failback "+subject, out.Live.Where()
+			out.Next, out.NextAt = "weir failback "+quotedSubject, out.Live.Where()
 		}
 	case g.Elsewhere != nil:
 		set(api.MachineMoved, r.Reason, firstCommand(r.Action), out.Live.Where())
 	case g.GatewayMissed():
-		set(api.MachineUnprotected, g.Gateway.Text(), "weir failover "+subject, "a node, if the machine's site is lost")
+		set(api.MachineUnprotected, g.Gateway.Text(), "weir failover "+quotedSubject, "a node, if the machine's site is lost")
 	case seen.GetHeadTime() == 0 && g.Committed.End == 0, r.State == api.RecoveryFirstSync:
 		out.Recovery.Loss = api.Loss{}
 		set(api.MachineAtRisk, "its first copy is not complete", details, gateway)

@@ -99,7 +99,9 @@ func observeGroup(f *Facts, g api.Group, see func(rule, subject string, value fl
 	}
 	// A group whose certificate is invalid is stopped and cut off, but accepts writes. RuleProviders reports it.
 	stopped := g.Replication == "blocked" || g.Replication == "fenced" || g.Replication == "stopped" && !g.CutOff
-	see(RuleReadOnly, g.Name, boolValue((stopped || len(g.Choices) > 0) && !g.Moved),
+	// After a live migration, the old gateway deletes its fenced copy within seconds. RuleHealth reports one that stays.
+	migrated := g.Protection != nil && g.Protection.Kind == api.SourceVM && g.Protection.State == api.ProtectionPromoted && g.Elsewhere == nil
+	see(RuleReadOnly, g.Name, boolValue((stopped || len(g.Choices) > 0) && !g.Moved && !migrated),
 		cmp.Or(g.Health.Action, api.Step("to see what you can decide", "weir group show "+shell.Word(g.Name))),
 		"group %s: %s", g.Name, cmp.Or(g.Health.Reason, g.Error, "replication is "+g.Replication))
 }

@@ -58,7 +58,8 @@ type failover struct {
 	point   *rpc.PointInfo // the point that an operator has chosen; nil for the newest
 	planned *cloneRecord   // the clone that this attempt has yet to create
 
-	onlyClone bool // the failover is to a chosen point, in this attempt or an earlier one
+	onlyClone bool   // the failover is to a chosen point, in this attempt or an earlier one
+	recorded  uint64 // version of the machine's record that has this attempt's disks
 
 	// As of the latest refresh:
 	site  standbySite
@@ -137,11 +138,11 @@ func (f *failover) prepare(ctx context.Context) error {
 
 // finish serves the clone of a fenced group, if it needs one. It brings the standby disks to the newest point, and releases them.
 func (f *failover) finish(ctx context.Context) error {
-	steps := []func(context.Context) error{f.recordPlace, f.serveClone, f.ready, f.compare, f.recordPlace, f.release, f.refresh}
+	steps := []func(context.Context) error{f.recordPlace, f.serveClone, f.ready, f.compare, f.recordPlace, f.release}
 	if f.onlyClone {
 		steps = steps[:2]
 	}
-	for _, step := range steps {
+	for _, step := range append(steps, f.awaitRecord) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("group %s is fenced, and the same command finishes its failover: %w", f.plan.Name, err)
 		}

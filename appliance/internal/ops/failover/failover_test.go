@@ -161,6 +161,7 @@ func TestRelease(t *testing.T) {
 		s.refuses(request{}, "no usable standby disk")
 	})
 	scenario(t, "disks of an earlier failover", func(s *fakeSite) {
+		s.tooOld = true
 		s.succeeds(request{})
 		s.shop.Term += 2
 		s.refuses(request{Instant: true}, "already failed over to "+filepath.Join(s.dir, "db"))

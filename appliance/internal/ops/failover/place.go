@@ -61,7 +61,7 @@ func (f *failover) secondCopy(live *rpc.MachinePlace) error {
 }
 
 // recordPlace makes the disks of the plan the machine's live place in the cluster. Of two nodes that fail a group over at the same time,
-// only one gets past this step.
+// only one gets past this step. It does not refresh the plan, which would silently drop a disk that has become unusable.
 func (f *failover) recordPlace(ctx context.Context) error {
 	term := f.site.fenceTerm(f.group)
 	if term == 0 {
@@ -80,10 +80,14 @@ func (f *failover) recordPlace(ctx context.Context) error {
 	})
 	if errors.Is(err, rpc.ErrTooOld) { // the watcher records the place after the upgrade
 		return nil
-	} else if err != nil {
-		return err
 	}
-	return f.until(ctx, func() (bool, error) { return f.group.GetMachine().GetVersion() >= stored.GetVersion(), nil })
+	f.recorded = stored.GetVersion()
+	return err
+}
+
+// awaitRecord refreshes the state until it has the result of recordPlace. The node that answers may be behind.
+func (f *failover) awaitRecord(ctx context.Context) error {
+	return f.until(ctx, func() (bool, error) { return f.group.GetMachine().GetVersion() >= f.recorded, nil })
 }
 
 func (f *failover) takenError() error {
