@@ -121,23 +121,44 @@ var (
 		"p1 failover --plan shop", "p1 recovery set DIR/shop.yaml", "gw1 protect vm web --reuse AT-HOME"}
 	whileAtHome = []string{"write", "gw1 protect pause web; write", "gw1 protect resume web", "gw1 protect stop web; write",
 		"gw1 protect stop web; gw1 group restore web --from gw1/web; write", "p1 drill shop",
-		"gw1 restore web --at first --stop --yes; home start web", "standby start web", "standby destroy web; standby undefine web",
+		"home destroy web; gw1 restore web --at first --yes; home start web", "standby start web", "standby destroy web; standby undefine web",
 		"kill gw1; home destroy web; p1 failover --plan shop --force", "p1 failover --plan shop --force", "p1 failover web@first --force"}
 	whileAway = []string{"home destroy web", "home resume web", "standby destroy web", "p1 failover web --force", "p1 failover --plan shop --force",
 		"gw1 group takeover web", "gw1 group takeover web --force; home start web; home resume web",
-		"gw1 restore web --at first --stop --yes; home start web", "p1 failback --plan shop", "p1 failback --plan shop --cancel", bringHome, bringHome}
+		"home destroy web; gw1 restore web --at first --yes; home start web", "p1 failback --plan shop", "p1 failback --plan shop --cancel", bringHome, bringHome}
 )
 
 // bringHome powers the VM off, because it has no guest that could shut down.
 const bringHome = "boot gw1; standby destroy web; p1 failback --plan shop; gw1 failback --plan shop --yes; home start web"
 
-// TestRandomOperatorOfMachines checks the invariants of machines after each random choice. Any step may be refused.
+// TestRandomOperatorOfMachines first takes the VM through a restore and a failback, which random choices rarely complete. It then
+// checks the invariants of machines after each random choice. Any step may be refused.
 //
 //weir:full-only
 func TestRandomOperatorOfMachines(t *testing.T) {
 	s, rng := startSites(t), rand.New(rand.NewPCG(testenv.Seed(t), 0))
-	s.tell("dr protect vm --all --once --libvirt STANDBY --scratch SCRATCH\np1 cluster site standby dr --node p1")
-	for i := range cmp.Or(*totalSteps, 30) {
+	s.tell(`dr protect vm --all --once --libvirt STANDBY --scratch SCRATCH
+		p1 cluster site standby dr --node p1
+		write
+		home destroy web
+		gw1 restore web --at first --yes
+		home start web
+		check
+		gw1 protect stop web
+		p1 failover --plan shop --force
+		check
+		dr protect list ~ vm protected
+		p1 failover web = web-vda.raw
+		write
+		standby destroy web
+		p1 failback --plan shop
+		gw1 failback --plan shop --yes
+		home start web
+		p1 machine list ~ web protected gateway gw1
+		p1 status ~ (provider): ok
+		p1 recovery check shop
+		check`)
+	for i := range cmp.Or(*totalSteps, 20) {
 		choices := whileAtHome
 		if out, _ := s.do("p1 machine show web"); strings.Contains(out, "live place node") {
 			choices = whileAway
