@@ -6,6 +6,9 @@
 // such as web-installed.img,web-updated.img. Each machine is a group, and each image is a recovery point. The command measures the
 // first image alone, and then all images together. It runs the encoder and the store in one process.
 //
-// For the rates, run the jobs first-sync and point-read of the parent command with WEIR_BINARY set to each release. With -idle 20m,
-// point-read reads cold packs.
+// machines.sh builds ten such machines:
+//
+//	go run ./tests/bench/store $(sudo tests/bench/store/machines.sh DIR)
+//
+// rates.sh compares the rates of two builds.
 package main

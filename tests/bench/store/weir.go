@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
+	"strings"
 	"syscall"
 	"time"
 
@@ -150,11 +152,18 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
+// timed prints the processor time of f, and the peak of the process's resident memory meanwhile.
 func timed(what string, f func() error) error {
+	debug.FreeOSMemory()
+	resetErr := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // resets VmHWM; see proc(5)
 	before := processorTime()
 	err := f()
-	fmt.Fprintf(os.Stderr, "%s: %.2f processor seconds\n", what, (processorTime() - before).Seconds())
-	return err
+	status, readErr := os.ReadFile("/proc/self/status")
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int
+	_, scanErr := fmt.Sscan(peak, &kib)
+	fmt.Fprintf(os.Stderr, "%s: %.2f processor seconds, %d MiB\n", what, (processorTime() - before).Seconds(), kib>>10)
+	return errors.Join(err, resetErr, readErr, scanErr)
 }
 
 // awaitIdle waits until the process has used almost no processor time for five seconds.
