@@ -107,7 +107,7 @@ func (f files) create(v *Volume, base Base) (*overlay, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, err := f.startOverlay(v, f.header(v), base, data, new(blockSet), new(blockSet))
+	o, err := f.startOverlay(v, f.header(v), base, data, mapState{new(blockSet), new(blockSet), new(blockSet)})
 	if err != nil {
 		return nil, errors.Join(err, data.Close())
 	}

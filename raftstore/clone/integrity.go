@@ -41,15 +41,16 @@ type integrity struct {
 	mu      sync.Mutex
 	dirty   *blockSet        // regions that the map durably marks
 	recent  *blockSet        // those of them that were changed since the last checkpoint
+	written *blockSet        // blocks that a host may have changed; a change also needs the gate
 	damaged roaring64.Bitmap // blocks that failed their check, and were not overwritten since
 }
 
 // allRecomputed is the value of staleFrom when no checksum is stale.
 const allRecomputed = math.MaxUint64
 
-func newIntegrity(sums *sumFile, stale *blockSet) *integrity {
-	k := &integrity{sums: sums, stale: stale, recent: new(blockSet)}
-	if stale.count() == 0 {
+func newIntegrity(sums *sumFile, state mapState) *integrity {
+	k := &integrity{sums: sums, stale: state.dirty, written: state.written, recent: new(blockSet)}
+	if k.stale.count() == 0 {
 		k.staleFrom.Store(allRecomputed)
 	}
 	k.dirty = k.stillDirty()
@@ -118,6 +119,22 @@ func (o *overlay) beginChange(first, last uint64) error {
 	k.dirty.add(region, count)
 	k.recent.add(region, count)
 	return nil
+}
+
+// beginHostChange is like beginChange for a host's change.
+func (o *overlay) beginHostChange(first, last uint64) error {
+	o.check.mu.Lock()
+	o.check.written.add(first, last-first+1)
+	o.check.mu.Unlock()
+	return o.beginChange(first, last)
+}
+
+// hostWrote reports whether a host may have changed block b.
+func (k *integrity) hostWrote(b uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	in, _ := k.written.run(b, 1)
+	return in
 }
 
 // readPresent fills p with the verified content of present blocks at off.

@@ -144,11 +144,31 @@ const runsBytes = 256 << 10
 // appendCheckpoint appends records that list all blocks of set and mark them as durable. b must be the file's content
 // so far.
 func appendCheckpoint(b []byte, seed uint32, set *blockSet) []byte {
+	encodeRuns(set, func(first uint64, body []byte) {
+		b = appendRecord(b, seed, int64(len(b)), record{kind: recordRuns, first: first, body: body})
+	})
+	b = appendRecord(b, seed, int64(len(b)), record{kind: recordCommit, first: uint64(len(b))})
+	return appendRecord(b, seed, int64(len(b)), record{kind: recordDurable, first: uint64(len(b))})
+}
+
+// appendWritten appends at least one record that lists the blocks which a host may have changed. They are durable records for the
+// offset 0, because earlier releases ignore the body of those, and would refuse a new kind.
+func appendWritten(b []byte, seed uint32, set *blockSet) []byte {
+	put := func(first uint64, runs []byte) {
+		b = appendRecord(b, seed, int64(len(b)), record{kind: recordDurable, body: append(binary.LittleEndian.AppendUint64(nil, first), runs...)})
+	}
+	put(0, nil)
+	encodeRuns(set, put)
+	return b
+}
+
+// encodeRuns calls emit with the first block and the body of each runs record for set.
+func encodeRuns(set *blockSet, emit func(first uint64, body []byte)) {
 	var body []byte
 	first, last := uint64(0), uint64(0) // start of the body's first run, and end of its last
 	put := func() {
 		if len(body) > 0 {
-			b = appendRecord(b, seed, int64(len(b)), record{kind: recordRuns, first: first, body: body})
+			emit(first, body)
 			body = nil
 		}
 	}
@@ -163,6 +183,4 @@ func appendCheckpoint(b []byte, seed uint32, set *blockSet) []byte {
 		last = at + count
 	})
 	put()
-	b = appendRecord(b, seed, int64(len(b)), record{kind: recordCommit, first: uint64(len(b))})
-	return appendRecord(b, seed, int64(len(b)), record{kind: recordDurable, first: uint64(len(b))})
 }

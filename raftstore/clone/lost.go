@@ -94,7 +94,7 @@ func (l *lostList) save() error {
 	for _, r := range l.set {
 		blocks.add(uint64(r.Off/BlockBytes), blockCount(r.Len))
 	}
-	return writeFile(l.fs, l.name, encodeMap(l.head, blocks, new(blockSet)))
+	return writeFile(l.fs, l.name, encodeMap(l.head, mapState{present: blocks, dirty: new(blockSet)}))
 }
 
 // Lost returns the byte ranges for which a fill has found no good copy, and that have not been overwritten since.

@@ -13,7 +13,7 @@ import (
 
 const (
 	maintainEvery = 30 * time.Second
-	scrubRate     = 32 << 20 // bytes per second; the hosts' I/O has priority
+	recomputeRate = 32 << 20 // bytes per second; the hosts' I/O has priority
 )
 
 // Fault returns why the clone is not served, has lost blocks or accepts no writes, or nil if it is healthy.
@@ -40,7 +40,7 @@ func (c *Clone) Fault() error {
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) error {
 	var errs []error
 	for _, d := range s.writableDevices() {
-		if err := d.scrub(ctx, bytesPerSecond, s.opt.Now()); !errors.Is(err, target.ErrClosed) {
+		if err := d.scrub(ctx, 0, bytesPerSecond, s.opt.Now()); !errors.Is(err, target.ErrClosed) {
 			errs = append(errs, err)
 		}
 	}
@@ -87,7 +87,7 @@ func (s *Set) checkpointLoop(ctx context.Context) {
 func (s *Set) scrubLoop(ctx context.Context) {
 	s.maintain(ctx, "scrub", func(d *Device) error {
 		if d.over.check.staleFrom.Load() != allRecomputed {
-			if err := d.paced(ctx, scrubRate, (*overlay).recompute); err != nil {
+			if err := d.paced(ctx, recomputeRate, (*overlay).recompute); err != nil {
 				return err
 			}
 		}
@@ -95,24 +95,31 @@ func (s *Set) scrubLoop(ctx context.Context) {
 		if s.opt.ScrubEvery <= 0 || now.Sub(last).Abs() < s.opt.ScrubEvery {
 			return nil
 		}
-		return d.scrub(ctx, scrubRate, now)
+		var bytes int64
+		for _, other := range s.writableDevices() {
+			bytes += other.over.presentBytes()
+		}
+		return d.scrub(ctx, d.over.check.sums.position(), ratelimit.ScrubRate(bytes, s.opt.ScrubEvery), now)
 	})
 }
 
-// scrub checks all present blocks, and records now as the time of the scrub.
-func (d *Device) scrub(ctx context.Context, bytesPerSecond int64, now time.Time) error {
-	var b uint64
+// scrub checks the present blocks from b on, and records now as the time of the scrub.
+func (d *Device) scrub(ctx context.Context, b uint64, bytesPerSecond int64, now time.Time) error {
 	return d.paced(ctx, bytesPerSecond, func(o *overlay) (read int64, more bool, err error) {
-		if b == blockCount(o.size) {
+		if b >= blockCount(o.size) {
 			return 0, false, o.recordScrub(now.UnixNano())
 		}
 		b, read, err = o.scrub(b)
+		if damaged, _ := o.check.damage(); err == nil && damaged == 0 { // the list of damaged blocks is not stored
+			o.check.sums.setPosition(b)
+		}
 		return read, true, err
 	})
 }
 
 // recordScrub stores the time of the last scrub. The time 0 makes the next scheduled scrub due at once.
 func (o *overlay) recordScrub(at int64) error {
+	o.check.sums.setPosition(0)
 	if err := o.check.sums.update(func(h *sumsHeader) { h.scrubbed = at }); err != nil {
 		return o.fail(err)
 	}

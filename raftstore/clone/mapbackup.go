@@ -12,7 +12,7 @@ import (
 // writeBackup stores the final state of a closed overlay. A failure costs only redundancy, because an older backup is not used.
 func (o *overlay) writeBackup() {
 	m := o.maps
-	if f, err := replace(m.fs, backupOf(m.name), encodeMap(m.head, o.present, o.check.dirty)); err == nil {
+	if f, err := replace(m.fs, backupOf(m.name), encodeMap(m.head, mapState{o.present, o.check.dirty, o.check.written})); err == nil {
 		_ = f.Close() // it is synced
 	}
 }

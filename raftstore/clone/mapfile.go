@@ -38,11 +38,18 @@ type mapFile struct {
 	short     int64 // length of the file after the last rewrite
 }
 
-// createMap durably writes a map of the blocks in set and of the dirty regions, replacing the file name if it exists. The
-// map has the generation after that of head.
-func createMap(fsys vfs.FS, name string, head header, set, dirty *blockSet) (*mapFile, error) {
+// mapState is the content of a compacted map.
+type mapState struct {
+	present *blockSet
+	dirty   *blockSet // regions
+	written *blockSet // blocks that a host may have changed; nil if they are not recorded
+}
+
+// createMap durably writes a map with the given state, replacing the file name if it exists.
+// The map has the generation after that of head.
+func createMap(fsys vfs.FS, name string, head header, state mapState) (*mapFile, error) {
 	m := &mapFile{fs: fsys, name: name, head: head, longBytes: longBytes}
-	if err := m.rewrite(set, dirty); err != nil {
+	if err := m.rewrite(state); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -172,13 +179,13 @@ func (m *mapFile) long() bool {
 	return m.at > m.longBytes+longFactor*m.short
 }
 
-// rewrite durably replaces the file with a checkpoint of set and of the dirty regions. It blocks appends meanwhile.
-func (m *mapFile) rewrite(set, dirty *blockSet) error {
+// rewrite durably replaces the file with a checkpoint of state. It blocks appends meanwhile.
+func (m *mapFile) rewrite(state mapState) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	head := m.head
 	head.incarnation, head.generation = ident.NewUUID(), head.generation+1
-	b := encodeMap(head, set, dirty)
+	b := encodeMap(head, state)
 	f, err := replace(m.fs, m.name, b)
 	if err != nil {
 		return fmt.Errorf("new map of a clone: %w", err)
@@ -191,11 +198,14 @@ func (m *mapFile) rewrite(set, dirty *blockSet) error {
 	return err
 }
 
-// encodeMap returns a map that consists of a checkpoint of set and of the dirty regions.
-func encodeMap(head header, set, dirty *blockSet) []byte {
+// encodeMap returns a map that consists of a checkpoint of state.
+func encodeMap(head header, state mapState) []byte {
 	b := head.encode()
-	dirty.each(func(first, count uint64) { b = appendRecord(b, head.seed(), int64(len(b)), dirtyRecord(first, count)) })
-	return appendCheckpoint(b, head.seed(), set)
+	state.dirty.each(func(first, count uint64) { b = appendRecord(b, head.seed(), int64(len(b)), dirtyRecord(first, count)) })
+	if state.written != nil {
+		b = appendWritten(b, head.seed(), state.written)
+	}
+	return appendCheckpoint(b, head.seed(), state.present)
 }
 
 // replace durably replaces the content of the file name with b, and returns the open file.

@@ -220,7 +220,7 @@ func (o *overlay) rewrite() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	dirty := o.check.stillDirty()
-	if err := o.maps.rewrite(o.present, dirty); err != nil {
+	if err := o.maps.rewrite(mapState{o.present, dirty, o.check.written}); err != nil {
 		// After ErrUnsynced, the old map has been replaced but the new map's directory entry may not be durable. A
 		// record appended to either file could vanish on power loss.
 		if vfs.IsNoSpace(err) && !errors.Is(err, durable.ErrUnsynced) {

@@ -34,7 +34,7 @@ func (f files) openOverlay(v *Volume, base Base, data vfs.File) (*overlay, error
 	if err := k.run(); err != nil {
 		return nil, err
 	}
-	o, err := f.startOverlay(v, *h, base, data, r.committed, r.dirty)
+	o, err := f.startOverlay(v, *h, base, data, r.state())
 	if err != nil {
 		return nil, err
 	}
@@ -66,27 +66,27 @@ func restoreSize(data vfs.File, want int64, checksummed bool) error {
 
 // startOverlay opens the checksum file, and writes a new map of the present blocks. The checksums of the dirty regions count as
 // stale, and so do all others if the checksum file is not valid.
-func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, present, dirty *blockSet) (*overlay, error) {
+func (f files) startOverlay(v *Volume, h header, base Base, data vfs.File, state mapState) (*overlay, error) {
 	sums, valid, err := openSums(f.fs, f.sums(v), &h)
 	if err != nil {
 		return nil, err
 	}
 	if !valid {
-		present.each(func(first, count uint64) {
-			dirty.add(first/regionBlocks, regionCount(first+count)-first/regionBlocks)
+		state.present.each(func(first, count uint64) {
+			state.dirty.add(first/regionBlocks, regionCount(first+count)-first/regionBlocks)
 		})
 		if h.generation > 0 {
 			f.log.Warn("the checksums of a clone are missing or damaged; computing them from its data", "file", f.sums(v))
 		}
 	}
-	m, err := createMap(f.fs, f.maps(v), h, present, dirty)
+	m, err := createMap(f.fs, f.maps(v), h, state)
 	if err != nil {
 		return nil, errors.Join(err, sums.f.Close())
 	}
 	if err := sums.update(func(h *sumsHeader) { h.generation = m.generation() }); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", f.sums(v), err), m.close(), sums.f.Close())
 	}
-	return newOverlay(base, h.size, data, m, newIntegrity(sums, dirty), f.openLostList(v), present), nil
+	return newOverlay(base, h.size, data, m, newIntegrity(sums, state), f.openLostList(v), state.present), nil
 }
 
 // recovery finds the uncommitted blocks that reached the data file, and adds them to the committed set.

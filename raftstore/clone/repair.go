@@ -12,8 +12,10 @@ const repairPause = time.Minute
 // repairLocked rewrites those of the damaged blocks whose checksum shows that they had the base's content, and returns the others. p
 // holds the blocks from b on, and gets the repaired content too. The caller holds the stripes of the blocks. The write needs no sync:
 // if it is lost, the block is damaged as before.
+//
+// A block that a host has changed is never repaired. If the disk has lost the write of its checksum, the data is the only good copy.
 func (o *overlay) repairLocked(b uint64, p []byte, bad []uint64) (left []uint64) {
-	if o.check.sums.behind || time.Since(time.Unix(0, o.check.baseFailed.Load())) < repairPause {
+	if time.Since(time.Unix(0, o.check.baseFailed.Load())) < repairPause {
 		return bad
 	}
 	start, _ := o.blockRange(bad[0])
@@ -26,7 +28,7 @@ func (o *overlay) repairLocked(b uint64, p []byte, bad []uint64) (left []uint64)
 	for _, at := range bad {
 		off, n := o.blockRange(at)
 		content := original[off-start:][:n]
-		if !o.check.sums.proves(at, content) {
+		if o.check.hostWrote(at) || !o.check.sums.proves(at, content) {
 			left = append(left, at)
 		} else if _, err := o.data.WriteAt(content, off); err != nil {
 			left = append(left, at)

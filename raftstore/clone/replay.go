@@ -1,6 +1,7 @@
 package clone
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -13,6 +14,7 @@ type replayed struct {
 	sums      map[uint64][]uint32 // uncommitted writes; a block is present if it matches one of its checksums
 	zeroes    []leaf.Run          // uncommitted runs of zeroes
 	dirty     *blockSet           // regions whose checksums may be out of date
+	written   *blockSet           // see mapState; as of the last checkpoint
 }
 
 // replay reads the records of the map file b, whose header is h. The part after the last commit may be truncated
@@ -71,7 +73,7 @@ func confirmed(b []byte, seed uint32, at int64) bool {
 func (s *replayed) take(r record, committed bool, blocks uint64) error {
 	switch r.kind {
 	case recordRuns:
-		return s.takeRuns(r, blocks)
+		return takeRuns(s.committed, r, blocks)
 	case recordData:
 		n := uint64(len(r.body) / 4)
 		if err := inside(r.first, n, blocks); err != nil || len(r.body)%4 != 0 {
@@ -106,14 +108,19 @@ func (s *replayed) take(r record, committed bool, blocks uint64) error {
 			return err
 		}
 		s.dirty.add(r.first, n)
-	case recordCommit, recordDurable:
+	case recordDurable:
+		if len(r.body) >= 8 { // see appendWritten
+			s.written = cmp.Or(s.written, new(blockSet))
+			return takeRuns(s.written, record{first: binary.LittleEndian.Uint64(r.body), body: r.body[8:]}, blocks)
+		}
+	case recordCommit:
 	default:
 		return fmt.Errorf("%w: kind %d is not known", ErrDamaged, r.kind)
 	}
 	return nil
 }
 
-func (s *replayed) takeRuns(r record, blocks uint64) error {
+func takeRuns(set *blockSet, r record, blocks uint64) error {
 	at := r.first
 	for b := r.body; len(b) > 0; {
 		gap, n := binary.Uvarint(b)
@@ -127,7 +134,7 @@ func (s *replayed) takeRuns(r record, blocks uint64) error {
 		if err := inside(at+gap, count, blocks); err != nil {
 			return err
 		}
-		s.committed.add(at+gap, count)
+		set.add(at+gap, count)
 		at, b = at+gap+count, b[n+k:]
 	}
 	return nil
@@ -138,4 +145,21 @@ func inside(first, count, blocks uint64) error {
 		return fmt.Errorf("%w: blocks %d+%d of %d", ErrDamaged, first, count, blocks)
 	}
 	return nil
+}
+
+// state returns the state with which the overlay starts. Where the map cannot say which blocks a host has changed, all present
+// blocks count as changed.
+func (s *replayed) state() mapState {
+	written := cmp.Or(s.written, new(blockSet))
+	s.committed.each(func(first, count uint64) {
+		for end := first + count; first < end; {
+			dirty, regions := s.dirty.run(first/regionBlocks, regionCount(end)-first/regionBlocks)
+			next := min(end, (first/regionBlocks+regions)*regionBlocks)
+			if dirty || s.written == nil {
+				written.add(first, next-first)
+			}
+			first = next
+		}
+	})
+	return mapState{present: s.committed, dirty: s.dirty, written: written}
 }

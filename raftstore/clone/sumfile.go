@@ -22,6 +22,7 @@ import (
 const (
 	sumsMagic       = "WEIRCLS\x01"
 	sumsHeaderBytes = 60
+	scrubAt         = 64   // offset of the position of an unfinished scrub
 	sumsStart       = 4096 // offset of the first entry
 	sumBytes        = 4
 )
@@ -62,8 +63,7 @@ func decodeSumsHeader(b []byte) (h sumsHeader, ok bool) {
 
 // sumFile holds a checksum for each block of a data file. It is safe for concurrent use.
 type sumFile struct {
-	f      vfs.File
-	behind bool // the file was older than the map when it was opened, so an entry may describe earlier content
+	f vfs.File
 
 	mu   sync.Mutex
 	head sumsHeader
@@ -103,7 +103,7 @@ func (s *sumFile) load(h *header) (valid bool, err error) {
 		case found.generation > h.generation:
 			return false, fmt.Errorf("%w: its map was replaced by an older version (generation %d, want %d)", ErrDamaged, h.generation, found.generation)
 		case found.generation+1 >= h.generation: // a crash can come between the map and this header
-			s.head, s.behind = found, found.generation < h.generation
+			s.head = found
 			return true, s.update(func(s *sumsHeader) { s.generation = h.generation })
 		}
 	}
@@ -139,6 +139,24 @@ func (s *sumFile) scrubbed() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Unix(0, s.head.scrubbed)
+}
+
+func encodePosition(b uint64) []byte {
+	p := binary.LittleEndian.AppendUint64(nil, b)
+	return binary.LittleEndian.AppendUint32(p, crc32c.Sum(p))
+}
+
+// setPosition records the block at which a scrub resumes. If the write is lost, blocks are only read again.
+func (s *sumFile) setPosition(b uint64) { _, _ = s.f.WriteAt(encodePosition(b), scrubAt) }
+
+// position returns the argument of setPosition, or 0.
+func (s *sumFile) position() uint64 {
+	p := encodePosition(0)
+	_, err := s.f.ReadAt(p, scrubAt)
+	if b := binary.LittleEndian.Uint64(p); err == nil && bytes.Equal(p, encodePosition(b)) {
+		return b
+	}
+	return 0
 }
 
 // put stores the checksums of the blocks in p, which starts at block b.

@@ -58,7 +58,7 @@ func (o *overlay) write(p []byte, off int64) error {
 	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
-	if err := o.beginChange(first, last); err != nil {
+	if err := o.beginHostChange(first, last); err != nil {
 		return err
 	}
 	for b := first; b <= last; {
@@ -227,7 +227,7 @@ func (o *overlay) zeroBlocks(first, count uint64, allocated bool) error {
 	defer o.stripes.lock(first, last)()
 	o.gate.RLock()
 	defer o.gate.RUnlock()
-	if err := o.beginChange(first, last); err != nil {
+	if err := o.beginHostChange(first, last); err != nil {
 		return err
 	}
 	for b := first; b <= last; {

@@ -42,3 +42,10 @@ func (l Limiter) Wait(ctx context.Context, n int64) error {
 	}
 	return ctx.Err()
 }
+
+// ScrubRate returns the bytes per second for a scheduled scrub of size bytes. It aims at half of the positive period every, which
+// leaves time for restarts and busy disks.
+func ScrubRate(size int64, every time.Duration) int64 {
+	const rateMin = 32 << 20
+	return max(rateMin, size/max(1, int64(every/2/time.Second)))
+}
