@@ -220,7 +220,7 @@ func (f *fakeCopies) Scrub(context.Context, int64) (replica.ScrubReport, error) 
 	return replica.ScrubReport{}, nil
 }
 
-func (f *fakeCopies) ScrubLocal(context.Context, int64) (replica.ScrubReport, error) {
+func (f *fakeCopies) ScrubLocal(context.Context, replica.ScheduledScrub) (replica.ScrubReport, error) {
 	return replica.ScrubReport{}, nil
 }
 

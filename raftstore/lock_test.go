@@ -39,7 +39,6 @@ func TestLockHoldsAgainstTheGateway(t *testing.T) {
 		"unlock":            outcome(points.SetLock(w.ctx(), &rpc.SetLockRequest{Group: id, Shorten: true})),
 		"no quota":          outcome(points.SetQuota(w.ctx(), &rpc.SetQuotaRequest{Group: id})),
 		"other quota":       outcome(points.SetQuota(w.ctx(), &rpc.SetQuotaRequest{Group: id, Bytes: 32 << 20})),
-		"mend":              outcome(points.Mend(w.ctx(), &rpc.MendRequest{Node: c.leader(), Group: id, Volume: w.volume.UUID[:], Data: w.now[:4096]})),
 		"operator shortens": outcome(operator.SetLock(w.ctx(), &rpc.SetLockRequest{Group: id, Days: 1, Shorten: true})),
 	} {
 		if err == nil || what != "unlock" && !strings.Contains(err.Error(), "lock") {

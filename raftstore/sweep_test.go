@@ -20,6 +20,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable/damagetest"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -374,7 +375,7 @@ func TestScrubRepairsStandbyDisk(t *testing.T) {
 	}
 	n := s.c.start("n1")
 	s.awaitDisk(s.g.Commit())
-	r, err := n.store.Copies.ScrubLocal(t.Context(), 0)
+	r, err := n.store.Copies.ScrubLocal(t.Context(), replica.ScheduledScrub{})
 	if err := errors.Join(err, s.checkDisk()); err != nil || r.DisksRepaired != 4096 || r.DisksFailed != 0 {
 		t.Errorf("scrub: %+v, %v; want one repaired block", r, err)
 	}

@@ -113,7 +113,7 @@ func (s *sweepCase) checkRepairs() {
 			}
 		}
 	}
-	if r, err := s.c.nodes["n1"].store.Copies.ScrubLocal(s.t.Context(), 0); err != nil || s.outcome == damagetest.BlocksLost && len(r.Damages) == 0 {
+	if r, err := s.c.nodes["n1"].store.Copies.ScrubLocal(s.t.Context(), replica.ScheduledScrub{}); err != nil || s.outcome == damagetest.BlocksLost && len(r.Damages) == 0 {
 		s.t.Fatalf("a scheduled scrub does not report the loss: %v", err)
 	}
 }

@@ -23,6 +23,7 @@ type Options struct {
 	Precedence  *Scheduler      // shared by the disks of a node; default: a private one
 	Logger      *slog.Logger    // default: discard
 	Rescue      RescueFunc      // may be nil
+	Successor   SuccessorFunc   // may be nil if no point is ever deleted
 }
 
 // Disk is one standby disk of a volume. It decides what to do to the disk (see follow.go) and owns the components that
@@ -40,6 +41,7 @@ type Disk struct {
 	closed  bool          // set by Close; prevents reopening
 	created bool
 	side    *sidecar  // nil until the disk is adopted
+	unsaved *sidecar  // equals side while its file names an earlier point; see skipTo
 	began   time.Time // start time of the latest Follow
 	// needsFullCheck is set if another program may have written to the disk, even in blocks that no change would check. The
 	// whole disk is compared before it is reported as clean again.
@@ -100,7 +102,7 @@ func (d *Disk) LoadNeededPoints() []uint64 {
 	if d.backing != nil {
 		return d.needs()
 	}
-	side, err := d.records.load()
+	side, err := d.loadSidecar()
 	if err != nil {
 		return nil // Follow reports the error
 	}
@@ -136,6 +138,7 @@ func (d *Disk) Close() error {
 	d.work.Lock()
 	defer d.work.Unlock()
 	d.closed = true
+	d.saveSkipped()
 	return d.disconnect()
 }
 

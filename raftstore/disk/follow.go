@@ -128,6 +128,9 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 		}
 		return d.resync(ctx, v, to)
 	}
+	if len(p.blocks) == 0 && d.skipTo(to) {
+		return nil
+	}
 	return d.change(ctx, d.side.From, to, p)
 }
 

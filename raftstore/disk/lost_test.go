@@ -23,7 +23,7 @@ func (r *rig) showsLoss(m *moment, block int64) {
 	lost := []target.Extent{{Off: block * leaf.BlockSize, Len: int64(len(sectors))}}
 	rep, verifyErr := r.Verify(r.tb.Context(), r.h)
 	handover, _, handoverErr := r.VerifyUnlessKnown(r.tb.Context(), r.h)
-	scrub, scrubErr := r.Scrub(r.tb.Context(), r.h, 0)
+	scrub, scrubErr := r.Scrub(r.tb.Context(), r.h, 0, unpaced)
 	err := errors.Join(verifyErr, handoverErr, scrubErr, r.Refill(r.tb.Context(), r.h))
 	if err != nil || !slices.Equal(rep.Differences, lost) || rep.StateGot != r.side.From.State || len(handover.Differences) > 0 || scrub != (ScrubResult{}) {
 		r.tb.Fatalf("verify %+v, before a handover %+v, scrub %+v: %v", rep, handover, scrub, err)

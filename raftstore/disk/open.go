@@ -36,7 +36,7 @@ func (d *Disk) open(ctx context.Context) error {
 		d.needsFullCheck = d.needsFullCheck || d.watch.touched()
 		return nil
 	}
-	side, err := d.records.load()
+	side, err := d.loadSidecar()
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target/ranges"
-	"github.com/weirstor/weir/target/ratelimit"
 )
 
 // ScrubResult is the result of Disk.Scrub.
@@ -19,25 +18,27 @@ type ScrubResult struct {
 // errScrubEnded stops a scrub before the end of the disk.
 var errScrubEnded = errors.New("the scrub has ended")
 
-// Scrub compares the disk with its point, reading at most bytesPerSecond, or without limit if that is 0. Unlike Verify, it lets
-// Follow run between its steps. It ends early, without an error, if the disk is not clean.
+// Scrub compares the disk with its point, starting at block from. After each step, it calls step with the next block and the bytes read.
+// Unlike Verify, it lets Follow run between its steps. It ends early, without an error, if the disk is not clean.
 //
 // If the disk differs, Scrub repairs it as Repair does, unless its policy is Refuse and another program may have written to it.
 // That program may be a server that was started on the disk.
-func (d *Disk) Scrub(ctx context.Context, v Volume, bytesPerSecond int64) (r ScrubResult, err error) {
+func (d *Disk) Scrub(ctx context.Context, v Volume, from uint64, step func(next uint64, bytes int64) error) (r ScrubResult, err error) {
 	var blocks ranges.Set
 	err = d.whileClean(ctx, v, func(ctx context.Context, c Content) (err error) {
 		blocks, err = d.copier.occupied(ctx, v, c)
 		return err
 	})
 	if err == nil {
-		limiter := ratelimit.New(bytesPerSecond)
+		if from > 0 {
+			blocks = blocks.Without(blockRange(0, from))
+		}
 		err = eachStep(blocks, func(first, count uint64) error {
 			err := d.whileClean(ctx, v, func(ctx context.Context, c Content) error { return d.scrubStep(ctx, v, c, first, count, &r) })
 			if err != nil {
 				return err
 			}
-			return limiter.Wait(ctx, int64(count*leaf.BlockSize))
+			return step(first+count, int64(count*leaf.BlockSize))
 		})
 	}
 	if err != nil && !errors.Is(err, errScrubEnded) {

@@ -22,11 +22,11 @@ func TestScrubOfDevice(t *testing.T) {
 			r := newRig(t, h, p, vfs.NewMem(), policy)
 			point := h.add(bytes.Repeat([]byte{1}, 64<<10))
 			r.follow()
-			if got, err := r.Scrub(t.Context(), h, 0); err != nil || got != (ScrubResult{}) {
+			if got, err := r.Scrub(t.Context(), h, 0, unpaced); err != nil || got != (ScrubResult{}) {
 				t.Fatalf("an intact disk: %+v, %v", got, err)
 			}
 			r.tamper(3, 9)
-			if got, err := r.Scrub(t.Context(), h, 0); err != nil || got != want {
+			if got, err := r.Scrub(t.Context(), h, 0, unpaced); err != nil || got != want {
 				t.Fatalf("got %+v, %v; want %+v", got, err, want)
 			}
 			if want.Differs {
@@ -83,3 +83,5 @@ func TestFollowSkipsPointWithLostBlocks(t *testing.T) {
 	}
 	r.shows(last)
 }
+
+func unpaced(uint64, int64) error { return nil }

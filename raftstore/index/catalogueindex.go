@@ -32,8 +32,8 @@ type CatalogueIndex struct {
 }
 
 // bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4), frame offset (4), mask of
-// the blocks (2), position of the first one (1).
-const bookKeyBytes = 23
+// the blocks (2), position of the first one (1), number of the point that wrote them (8).
+const bookKeyBytes = 31
 
 // bookBatchBytes is the size at which a batch is committed.
 const bookBatchBytes = 1 << 20
@@ -90,6 +90,7 @@ func (b *CatalogueIndex) Add(no uint32, c *storepack.Catalogue) error {
 		volume := b.number(c.Volumes[r.Head.Volume])
 		for _, run := range r.Runs() {
 			key := append(binary.BigEndian.AppendUint16(bookKey(volume, run.Slot, r.Ref.Pack, r.Ref.At), run.Data), run.First)
+			key = binary.BigEndian.AppendUint64(key, r.Head.Point)
 			if err := b.batch.Set(key, bookValue(r.Ref.Len, run), nil); err != nil {
 				return fmt.Errorf("temporary index of bucket objects: %w", err)
 			}
@@ -137,12 +138,12 @@ func (b *CatalogueIndex) flush() error {
 // Find looks up the blocks of a slot that have the leaves in want, skipping leaves that are 0. If several usable
 // objects have a block, the one with the highest number wins. Blocks that are not found are zero in the result. Find
 // returns storepack.ErrFull if the CatalogueIndex is Lost.
-func (b *CatalogueIndex) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (Slot, error) {
+func (b *CatalogueIndex) Find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32, point uint64) bool) (Slot, error) {
 	out, err := b.find(v, slot, want, usable)
 	return out, errors.Join(err, b.lost())
 }
 
-func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool) (out Slot, err error) {
+func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]leaf.Leaf, usable func(no uint32, point uint64) bool) (out Slot, err error) {
 	volume, known := b.volumes[v]
 	if !known {
 		return out, nil
@@ -176,7 +177,7 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 }
 
 // fillFromFrame fills in the wanted blocks of out that one frame provides.
-func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no uint32) bool, out *Slot) error {
+func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no uint32, point uint64) bool, out *Slot) error {
 	if len(value) < 7 {
 		return fmt.Errorf("%w: temporary index of bucket objects: %d bytes for a slot", ErrDamaged, len(value))
 	}
@@ -189,7 +190,7 @@ func fillFromFrame(k, value []byte, want *[SlotBlocks]leaf.Leaf, usable func(no 
 	for ; mask != 0; mask &= mask - 1 {
 		i := bits.TrailingZeros16(mask)
 		l := leaf.Leaf(binary.LittleEndian.Uint64(heads[1:]))
-		if l != 0 && l == want[i] && out[i].IsZero() && usable(no) {
+		if l != 0 && l == want[i] && out[i].IsZero() && usable(no, binary.BigEndian.Uint64(k[bookKeyBytes-8:])) {
 			out[i] = Block{Leaf: l, Class: classify.Class(heads[0]), Loc: Loc{Ref: ref, Block: block}}
 		}
 		block, heads = block+1, heads[9:]

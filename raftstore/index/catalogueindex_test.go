@@ -68,7 +68,7 @@ func TestBook(t *testing.T) {
 				want[i] = leaf.Leaf(rng.IntN(4))
 			}
 			usable := func(no uint32) bool { return no%5 != 0 }
-			got, err := b.Find(volumes[v], slot, &want, usable)
+			got, err := b.Find(volumes[v], slot, &want, func(no uint32, _ uint64) bool { return usable(no) })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -90,7 +90,7 @@ func TestBook(t *testing.T) {
 			}
 		}
 	}
-	if got, err := b.Find(ident.VolumeID{UUID: ident.UUID{9}}, 0, &[SlotBlocks]leaf.Leaf{1}, func(uint32) bool { return true }); err != nil || !got[0].IsZero() {
+	if got, err := b.Find(ident.VolumeID{UUID: ident.UUID{9}}, 0, &[SlotBlocks]leaf.Leaf{1}, func(uint32, uint64) bool { return true }); err != nil || !got[0].IsZero() {
 		t.Errorf("a volume that no object has: %+v, %v", got[0], err)
 	}
 	if err := b.Close(); err != nil {
@@ -144,6 +144,6 @@ func fillBook(b *CatalogueIndex, volume ident.VolumeID) error {
 			return err
 		}
 	}
-	_, err := b.Find(volume, 3, &[SlotBlocks]leaf.Leaf{1}, func(uint32) bool { return true })
+	_, err := b.Find(volume, 3, &[SlotBlocks]leaf.Leaf{1}, func(uint32, uint64) bool { return true })
 	return err
 }

@@ -47,6 +47,7 @@ type DB struct {
 	Packs   *Packs
 	Sizes   *Sizes
 	Objects *Objects
+	Digests *Digests
 
 	*kv
 	cache  *pebble.Cache
@@ -71,6 +72,7 @@ func Open(dir string, opt Options) (*DB, error) {
 		Volumes: &Volumes{kv: k, named: map[uint32]bool{}, shortLists: map[uint32]bool{}},
 		Packs:   &Packs{kv: k, usage: map[uint32]Usage{}, dead: map[uint32]bool{}},
 		Sizes:   &Sizes{groups: map[ident.GroupID]*counted{}},
+		Digests: &Digests{kv: k},
 		Objects: &Objects{kv: k}}
 	if opt.FS == nil {
 		opt.FS = vfs.Default
@@ -92,7 +94,7 @@ func Open(dir string, opt Options) (*DB, error) {
 		return nil, errors.Join(fmt.Errorf("open snapshot index: %w", err), d.lost())
 	}
 	d.db = db
-	if err := errors.Join(d.Volumes.checkFormat(), d.Packs.load(), d.Volumes.loadNames(), d.mark.open(k, opt.FS, dir), d.lost()); err != nil {
+	if err := errors.Join(d.Volumes.checkFormat(), d.Packs.load(), d.Digests.load(), d.Volumes.loadNames(), d.mark.open(k, opt.FS, dir), d.lost()); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	d.fs.ResumeWaiting()

@@ -86,6 +86,11 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 			e.size.dead++
 		}
 	}
+	if e.d.Digests.used.Load() {
+		if err := e.batch.Delete(digestsKey(volume, slot, e.a.number), nil); err != nil {
+			return fmt.Errorf("snapshot index: %w", err)
+		}
+	}
 	return e.remove(appendSlotKey(nil, volume, slot, e.a.number))
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2"
 )
 
@@ -21,12 +22,37 @@ type Packs struct {
 	mu    sync.Mutex
 	usage map[uint32]Usage
 	dead  map[uint32]bool // packs whose last live block is gone
+
+	// These are derived from usage, so that no frequent call has to visit every pack.
+	sum          Usage
+	live, sparse roaring64.Bitmap
 }
 
 // Usage counts the blocks of a store pack. A shared block counts once for each of its addresses.
 type Usage struct {
 	Live  int64 // blocks that an entry refers to
 	Total int64 // blocks ever referred to
+}
+
+// CompactDivisor sets when a pack or object is rewritten: when at most one block in this many is live. Compaction therefore
+// rewrites at most one block for each block that has died.
+const CompactDivisor = 2
+
+// setLocked replaces the counts of a pack.
+func (p *Packs) setLocked(no uint32, u Usage) {
+	p.sum.Live += u.Live - p.usage[no].Live
+	p.sum.Total += u.Total - p.usage[no].Total
+	p.usage[no] = u
+	include(&p.live, no, u.Live > 0)
+	include(&p.sparse, no, u.Live > 0 && u.Live*CompactDivisor <= u.Total)
+}
+
+func include(set *roaring64.Bitmap, no uint32, in bool) {
+	if in {
+		set.Add(uint64(no))
+	} else {
+		set.Remove(uint64(no))
+	}
 }
 
 // usageMerger sums the changes to a pack's counts, so that points of different groups can be written concurrently.
@@ -103,7 +129,7 @@ func (p *Packs) apply(delta usageDelta) {
 		sum := p.usage[no]
 		sum.Live += u.Live
 		sum.Total += u.Total
-		p.usage[no] = sum
+		p.setLocked(no, sum)
 		if sum.Live == 0 {
 			p.dead[no] = true
 		}
@@ -144,12 +170,25 @@ func (p *Packs) All() map[uint32]Usage {
 func (p *Packs) Sum() Usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var sum Usage
-	for _, u := range p.usage {
-		sum.Live += u.Live
-		sum.Total += u.Total
+	return p.sum
+}
+
+// Sparse returns the counts of the packs that have live blocks, but are worth rewriting. See CompactDivisor.
+func (p *Packs) Sparse() map[uint32]Usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	out := map[uint32]Usage{}
+	for _, no := range p.sparse.ToArray() {
+		out[uint32(no)] = p.usage[uint32(no)]
 	}
-	return sum
+	return out
+}
+
+// Unreferenced returns those of the given packs that have no live block.
+func (p *Packs) Unreferenced(among *roaring64.Bitmap) *roaring64.Bitmap {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return roaring64.AndNot(among, &p.live)
 }
 
 // Usage returns the counts of one store pack.
@@ -162,9 +201,10 @@ func (p *Packs) Usage(no uint32) Usage {
 // Forget removes the counts of a pack that is deleted.
 func (p *Packs) Forget(no uint32) error {
 	p.mu.Lock()
+	p.setLocked(no, Usage{})
 	delete(p.usage, no)
 	p.mu.Unlock()
-	for _, key := range [][]byte{looseKey(no), packStateKey(no), packKey(no)} {
+	for _, key := range [][]byte{looseKey(no), packStateKey(no), restoredKey(no), packKey(no)} {
 		if err := p.kv.db.Delete(key, pebble.NoSync); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)
 		}
@@ -173,12 +213,14 @@ func (p *Packs) Forget(no uint32) error {
 }
 
 func (p *Packs) load() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return p.kv.scan([]byte{keyPack}, func(k, v []byte) error {
 		if len(k) != 5 {
 			return fmt.Errorf("%w: %x is not the key of a pack", ErrDamaged, k)
 		}
 		u, err := decodeUsage(v)
-		p.usage[binary.BigEndian.Uint32(k[1:])] = u
+		p.setLocked(binary.BigEndian.Uint32(k[1:]), u)
 		return err
 	})
 }
@@ -228,4 +270,12 @@ func (p *Packs) NeverReferenced(no uint32) bool {
 	defer p.mu.Unlock()
 	u, known := p.usage[no]
 	return known && u == Usage{}
+}
+
+// Known reports whether a pack has counts.
+func (p *Packs) Known(no uint32) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, known := p.usage[no]
+	return known
 }

@@ -73,3 +73,19 @@ func (p *Packs) SetExamined(no uint32) error {
 	}
 	return nil
 }
+
+func restoredKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyRestored}, no) }
+
+// SetNotesRestored records that the notes of a damaged pack were written again when it had the given number of intact frames.
+func (p *Packs) SetNotesRestored(no, intact uint32) error {
+	if err := p.kv.db.Set(restoredKey(no), binary.LittleEndian.AppendUint32(nil, intact), pebble.NoSync); err != nil {
+		return fmt.Errorf("snapshot index: %w", err)
+	}
+	return nil
+}
+
+// NotesRestored reports whether the last call of SetNotesRestored for the pack is known to have had the same arguments.
+func (p *Packs) NotesRestored(no, intact uint32) bool {
+	v, err := p.kv.get(restoredKey(no))
+	return err == nil && len(v) == 4 && binary.LittleEndian.Uint32(v) == intact
+}

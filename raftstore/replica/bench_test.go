@@ -130,7 +130,7 @@ func BenchmarkRead(b *testing.B) {
 func BenchmarkCompaction(b *testing.B) {
 	const size = 64 << 20
 	src, v, p := benchSource(b, size, false)
-	n := newNode(b, nil, src, func(o *Options) { o.CompactBytesPerSec = 1 << 40 })
+	n := newNode(b, nil, src, func(o *Options) { o.compactions = 3 })
 	points := []*sourcePoint{p}
 	n.Advance(p.entry)
 	n.wait(p, false)

@@ -402,7 +402,7 @@ func TestAway(t *testing.T) {
 	if _, err := n.Scrub(t.Context(), 0); !errors.Is(err, bucket.ErrUnavailable) {
 		t.Errorf("scrub without the bucket: %v", err)
 	}
-	if r, err := n.ScrubLocal(t.Context(), 0); err != nil || len(r.Damages) != 0 {
+	if r, err := n.ScrubLocal(t.Context(), ScheduledScrub{}); err != nil || len(r.Damages) != 0 {
 		t.Errorf("scrub of what is local: %+v, %v", r, err)
 	}
 	v.write(0, src.random(64<<10))

@@ -21,7 +21,6 @@ import (
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/gc"
-	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // seal closes the active store pack, so that packs stay small and can be compacted.
@@ -92,7 +91,7 @@ func TestCompactRandom(t *testing.T) {
 			src := newSource(t, 100+seed)
 			src.addVolume(600<<10 + 512)
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.assemblyBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
+				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				if seed > 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
@@ -119,7 +118,7 @@ func TestCompactRandom(t *testing.T) {
 			n.compact()
 			n.checkCounts(64 * 16)
 			for no, u := range n.store.Index.Packs.All() {
-				if u.Live > 0 && u.Live*store.CompactDivisor <= u.Total && n.store.PackStore.Closed(no) {
+				if u.Live > 0 && u.Live*index.CompactDivisor <= u.Total && n.store.PackStore.Closed(no) {
 					t.Errorf("pack %d has %d live blocks of %d", no, u.Live, u.Total)
 				}
 			}
@@ -132,7 +131,7 @@ func TestCompactRandom(t *testing.T) {
 func TestCompactFreesSpace(t *testing.T) {
 	src := newSource(t, 21)
 	v := src.addVolume(1 << 20)
-	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.CompactBytesPerSec = 1 << 40 })
+	n := newNode(t, vfs.NewMem(), src, func(o *Options) { o.compactions = 3 })
 	var last *sourcePoint
 	for i := range 16 {
 		v.write(0, src.random(1<<20-i<<16))
@@ -158,7 +157,7 @@ func TestCompactUnderReaders(t *testing.T) {
 	src := newSource(t, 22)
 	v := src.addVolume(1 << 20)
 	n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-		o.CompactBytesPerSec, o.frameCacheBytes = 1<<40, 1
+		o.compactions, o.frameCacheBytes = 3, 1
 	})
 	v.write(0, src.random(1<<20))
 	first := src.seal()
@@ -213,7 +212,7 @@ func TestCompactCrash(t *testing.T) {
 	v := src.addVolume(256 << 10)
 	rec := durabletest.New(t, seed)
 	rec.Stride = 5
-	n := newNode(t, rec, src, func(o *Options) { o.CompactBytesPerSec = 1 << 40 })
+	n := newNode(t, rec, src, func(o *Options) { o.compactions = 3 })
 	var mu sync.Mutex
 	var must []*sourcePoint
 	rec.See = func() any {

@@ -34,7 +34,7 @@ func (s *source) words(n int) []byte {
 }
 
 func inHurry(o *Options) {
-	o.fastWireBytes, o.RepackAfter, o.CompactBytesPerSec = 1, time.Hour, 1<<40
+	o.fastWireBytes, o.RepackAfter, o.compactions = 1, time.Hour, 3
 }
 
 // framesOfType counts the frames of a type in the node's store.

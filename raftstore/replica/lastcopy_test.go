@@ -11,6 +11,8 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/target"
 )
 
@@ -22,8 +24,8 @@ func (n *node) firstPack(t *testing.T) string {
 	return packs[0]
 }
 
-// An update of a standby disk replaces the only good copy of blocks whose damage no read has found yet. A locked group keeps them
-// outside the store until the lock is removed.
+// An update of a standby disk replaces the only good copy of blocks whose damage no read has found yet. Without digests, a locked group
+// keeps them outside the store until the lock is removed.
 func TestUpdateKeepsTheLastCopy(t *testing.T) {
 	for _, locked := range []bool{false, true} {
 		c := newStandbyCase(t)
@@ -116,6 +118,54 @@ func TestNewDiskUsesEverySource(t *testing.T) {
 				t.Fatalf("scrub %+v, disks %+v: %v", r, c.Disks(), err)
 			}
 			c.shows(spec, newest)
+		})
+	}
+}
+
+// However many frames an update replaces, it checks them all.
+func TestLargeUpdateKeepsTheLastCopy(t *testing.T) {
+	const slots = 600
+	src := newSource(t, 1)
+	v, n := src.addVolume(slots<<12), newNode(t, nil, src, unthrottled)
+	v.write(0, src.random(len(v.content)))
+	first := n.ingest(src)
+	n.close()
+	n.must(os.Truncate(n.firstPack(t), 0))
+	n.open()
+	_, _, err := n.Repair(t.Context(), src.group, v.id, 0, v.content) // gives each block its own frame
+	n.must(err)
+	n.rawDisk(src, filepath.Join(t.TempDir(), "disk"), disk.Refuse)
+	n.wait(first, true)
+	mustScrub(t, n)
+	var last [1]index.Block
+	n.must(n.viewAt(first, v.id).Blocks(slots-1, last[:]))
+	damage(t, n.fs, n.store.Path("store", storepack.FileName(last[0].Loc.Pack)), int64(last[0].Loc.At)+100)
+	v.zero(0, slots<<12)
+	n.wait(n.ingest(src), true)
+	n.check(first)
+}
+
+// The stored copy of the replaced blocks is in an object that is damaged, or that never becomes reachable again.
+func TestUpdateKeepsTheLastCopyOfAnObject(t *testing.T) {
+	for _, fault := range []string{"none", "damaged", "unreachable"} {
+		t.Run(fault, func(t *testing.T) {
+			p, src := newPool(t), newSource(t, 1)
+			n, dir := p.node(src, 0, unthrottled), t.TempDir()
+			first := n.addCopy(src, src.random(copyBytes), 0)
+			n.must(n.fs.MkdirAll(dir, 0o700)) // for the sidecar
+			n.rawDisk(src, filepath.Join(dir, "disk"), disk.Refuse)
+			n.wait(first, true)
+			p.uploadAll(n)
+			p.mem.Away(fault == "unreachable")
+			if fault == "damaged" {
+				p.mem.Flip(p.mem.Names("/packs/")[0], copyBytes-5000)
+			}
+			src.volumes[0].zero(0, copyBytes)
+			n.wait(n.ingest(src), true)
+			n.check(first)
+			if (n.local() == 0) != (fault == "none") {
+				t.Errorf("%d blocks were stored again", n.local())
+			}
 		})
 	}
 }

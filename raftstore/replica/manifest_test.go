@@ -91,7 +91,7 @@ func TestPastOfNode(t *testing.T) {
 			src := newSource(t, 900+seed)
 			src.addVolume(600<<10 + 512)
 			n := p.node(src, 0, func(o *Options) {
-				o.assemblyBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
+				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				o.LingerBytes = 1 << 40
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")

@@ -29,6 +29,7 @@ type Options struct {
 
 	HasQuota func(ident.GroupID) bool // nil if no group has a quota
 	Locked   func(ident.GroupID) bool // whether a group has, or may have, a retention lock; nil if none has
+	HasLock  func(ident.GroupID) bool // whether it is known to have one
 
 	// Domain returns a name that is equal for groups that may share blocks, or "" if that is not known yet. If it is nil, nothing is
 	// deduplicated. With Keys, and in the bucket, a group shares only with itself.
@@ -47,10 +48,9 @@ type Options struct {
 	Nice        int                  // if positive, background work runs on its own threads with this niceness
 	MemoryBytes int64                // for caches, the index and points being ingested; default 256 MiB, at least 96 MiB
 
-	ReserveBytes       int64         // disk space that new points must leave free
-	CompactBytesPerSec int64         // rate limit of compaction; default 32 MiB/s
-	RepackAfter        time.Duration // idle time before lightly compressed data is recompressed to free space; default 30 s
-	ColdAfter          time.Duration // age at which a store pack is deduplicated and fully compressed; default DefaultColdAfter
+	ReserveBytes int64         // disk space that new points must leave free
+	RepackAfter  time.Duration // idle time before lightly compressed data is recompressed to free space; default 30 s
+	ColdAfter    time.Duration // age at which a store pack is deduplicated and fully compressed; default DefaultColdAfter
 
 	shares
 	fastWireBytes int64 // for tests
@@ -84,9 +84,6 @@ func (o *Options) fill() {
 	if o.LiftAfter <= 0 {
 		o.LiftAfter = time.Minute
 	}
-	if o.CompactBytesPerSec <= 0 {
-		o.CompactBytesPerSec = 32 << 20
-	}
 	o.divide(o.MemoryBytes, o.Workers)
 	o.RepackAfter = cmp.Or(o.RepackAfter, 30*time.Second)
 	o.ColdAfter = cmp.Or(o.ColdAfter, DefaultColdAfter)
@@ -94,12 +91,12 @@ func (o *Options) fill() {
 
 func (o *Options) forStore() store.Options {
 	return store.Options{Dir: o.Dir, FS: o.FS, Keys: o.Keys, Logger: o.Logger, Nice: o.Nice, ReserveBytes: o.ReserveBytes,
-		Peer: o.Peer, Locked: o.Locked, Domain: o.Domain,
+		Peer: o.Peer, Locked: o.Locked, HasLock: o.HasLock, Domain: o.Domain,
 		HasBucket: o.Bucket != nil, FrameCacheBytes: o.frameCacheBytes, IndexCacheBytes: o.indexCacheBytes, MemTableBytes: o.memTableBytes}
 }
 
 func (o *Options) forGC() gc.Options {
-	return gc.Options{CompactBytesPerSec: o.CompactBytesPerSec, RepackAfter: o.RepackAfter, ColdAfter: o.ColdAfter,
+	return gc.Options{Jobs: o.compactions, RepackAfter: o.RepackAfter, ColdAfter: o.ColdAfter,
 		LingerBytes: o.LingerBytes, HasQuota: o.HasQuota}
 }
 
@@ -118,6 +115,7 @@ const (
 	smallPointMemory = 8 << 20  // the point's wire pack, columns and blocks
 	largePointMemory = 32 << 20 // a wire pack, the decoder's copy sources and the assembly
 	helperMemory     = 6 << 20  // for each goroutine on a large point: a frame's columns, blocks and a builder
+	compactionMemory = 32 << 20 // the heads and references of a pack, and an encoder
 )
 
 // shares is the division of Options.MemoryBytes. Decoded frames, the index cache and small points get an eighth each, the index's
@@ -131,6 +129,7 @@ type shares struct {
 	smallPoints     int   // points that are ingested at the same time
 	largePoints     int
 	poolSize        int // goroutines that work on one large point
+	compactions     int // packs that are rewritten at the same time
 }
 
 // divide computes the shares, except those that a test has set.
@@ -140,6 +139,7 @@ func (s *shares) divide(memory int64, cores int) {
 	s.frameCacheBytes = cmp.Or(s.frameCacheBytes, min(memory/8, cacheMax))
 	s.indexCacheBytes, s.memTableBytes = min(memory/8, cacheMax), min(memory/16, 16<<20)
 	s.smallPoints = fit(memory/8, smallPointMemory)
+	s.compactions = cmp.Or(s.compactions, min(fit(memory/8, compactionMemory), (cores+1)/2))
 	s.poolSize = fit(memory*3/16-largePointMemory, helperMemory)
 	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.poolSize)*helperMemory)
 	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*store.BatchBytes)

@@ -44,7 +44,7 @@ func TestRebuildIndex(t *testing.T) {
 			src := newSource(t, 700+seed)
 			src.addVolume(600<<10 + 512)
 			n := newNode(t, vfs.NewMem(), src, func(o *Options) {
-				o.assemblyBytes, o.CompactBytesPerSec = []int64{1, 40 << 10, 8 << 20}[seed%3], 1<<40
+				o.assemblyBytes, o.compactions = []int64{1, 40 << 10, 8 << 20}[seed%3], 3
 				if seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}

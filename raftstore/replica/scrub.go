@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/replica/internal/scrub"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 // RebuildIndex rebuilds a node's snapshot index from its store packs and from the manifests in the bucket, if there are any. No
@@ -31,27 +35,79 @@ func (s *Set) MissingKey() error { return s.store.MissingKey() }
 // without limit if that is 0. It repairs damage from standby disks and other replicas, and reports the rest. Data that no point needs
 // any more does not count as damaged. It then compares the standby disks with their points, and repairs them; see disk.Disk.Scrub.
 func (s *Set) Scrub(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrub(ctx, bytesPerSecond, false)
+	return s.scrub(ctx, scrub.Options{BytesPerSecond: bytesPerSecond}, ScrubPosition{}, nil)
+}
+
+// ScrubPosition is how far a scrub has got. It reads the packs in the order of their numbers, and then the disks in that of their IDs.
+type ScrubPosition struct {
+	Pack  uint32     `json:"pack"`           // the last one that was read
+	Disk  ident.UUID `json:"disk,omitzero"`  // the one that is being read
+	Block uint64     `json:"block,omitzero"` // the next one of that disk
+
+	DisksFailed int `json:"disks_failed,omitzero"` // among the earlier disks
+}
+
+// ScheduledScrub configures ScrubLocal. With the zero value, it reads everything without a limit.
+type ScheduledScrub struct {
+	Every    time.Duration // determines the rate; see ratelimit.ScrubRate
+	From     ScrubPosition
+	Progress func(ScrubPosition) // is called after each step; may be nil
 }
 
 // ScrubLocal is like Scrub, but assumes that the objects in the bucket are intact, unless damage is known. Downloads may cost
-// money, and every node would download all objects.
-func (s *Set) ScrubLocal(ctx context.Context, bytesPerSecond int64) (ScrubReport, error) {
-	return s.scrub(ctx, bytesPerSecond, true)
+// money, and every node would download all objects. A resumed scrub reads the index and the damaged packs again, so it reports all
+// damage in the store.
+func (s *Set) ScrubLocal(ctx context.Context, q ScheduledScrub) (ScrubReport, error) {
+	opt := scrub.Options{Local: true}
+	if q.Every > 0 {
+		opt.BytesPerSecond = ratelimit.ScrubRate(s.scrubBytes(), q.Every)
+	}
+	return s.scrub(ctx, opt, q.From, q.Progress)
 }
 
-func (s *Set) scrub(ctx context.Context, bytesPerSecond int64, local bool) (ScrubReport, error) {
-	r, err := s.scrubber.Scrub(ctx, bytesPerSecond, local)
+// scrubBytes returns an upper bound of the bytes that ScrubLocal reads.
+func (s *Set) scrubBytes() int64 {
+	bytes := s.Usage().PackBytes
+	for _, st := range s.disks.List() {
+		if p, err := s.store.Index.Points.Newest(st.Spec.Group); err == nil && p.Find(st.Spec.Volume) != nil {
+			bytes += p.Find(st.Spec.Volume).Size
+		}
+	}
+	return bytes
+}
+
+func (s *Set) scrub(ctx context.Context, opt scrub.Options, at ScrubPosition, progress func(ScrubPosition)) (ScrubReport, error) {
+	if progress == nil {
+		progress = func(ScrubPosition) {}
+	}
+	opt.After, opt.Progress = at.Pack, func(no uint32) {
+		at.Pack = no
+		progress(at)
+	}
+	r, err := s.scrubber.Scrub(ctx, opt)
 	if err != nil {
 		s.store.NoteDamage(err)
 		return r, err
 	}
+	r.DisksFailed = at.DisksFailed
 	for _, st := range s.disks.List() {
+		switch slices.Compare(st.Spec.ID[:], at.Disk[:]) {
+		case -1:
+			continue
+		case 1:
+			at.Disk, at.Block, at.DisksFailed = st.Spec.ID, 0, r.DisksFailed
+		}
+		limiter := ratelimit.New(opt.BytesPerSecond)
 		var found disk.ScrubResult
 		err := s.disks.With(ctx, st.Spec.ID, func(ctx context.Context, d *disk.Disk, v disk.Volume) (err error) {
-			if err = d.Refill(ctx, v); err == nil {
-				found, err = d.Scrub(ctx, v, bytesPerSecond)
+			if err := d.Refill(ctx, v); err != nil {
+				return err
 			}
+			found, err = d.Scrub(ctx, v, at.Block, func(next uint64, bytes int64) error {
+				at.Block = next
+				progress(at)
+				return limiter.Wait(ctx, bytes)
+			})
 			return err
 		})
 		if ctx.Err() != nil {
@@ -75,7 +131,8 @@ func (s *Set) IndexErr() error { return s.store.IndexErr() }
 func (s *Set) TakeDamage() bool { return s.store.TakeDamage() }
 
 // Repair repairs a range of a volume from content that the caller has, for example from a gateway. It stores a block again if the
-// node cannot read it at some point and the content matches the leaf in the index. Nothing else changes. off must be a multiple
+// node cannot read it at some point and the content matches the leaf in the index, and for a locked group also the digest.
+// Nothing else changes. off must be a multiple
 // of leaf.BlockSize, and the last block may be short. One call takes at most 4 MiB.
 //
 // Repair returns the number of bytes that were durably repaired, and the damage that remains in the range. It may run concurrently

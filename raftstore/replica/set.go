@@ -121,6 +121,8 @@ func (s *Set) start() {
 	s.wg.Go(s.compactor.Run)
 	s.wg.Go(s.counter.run)
 	s.wg.Go(s.deleter.Run)
+	s.wg.Go(s.deleter.RunRestore)
+	s.wg.Go(s.scrubber.RunDigests)
 	s.wg.Go(s.disks.Run)
 	s.wg.Go(s.disks.Watch)
 	if s.bucket != nil {

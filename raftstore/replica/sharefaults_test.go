@@ -167,7 +167,6 @@ func TestSharedDamageSweep(t *testing.T) {
 	n, first, points := withDuplicates(t, vfs.NewMem())
 	points = append(points, first.points...)
 	n.shrink()
-	n.rewriteAll() // separates the content from the point records, which a repair does not restore
 	n.close()
 	references := n.files("store", ".refs")[0]
 	for _, path := range []string{references, strings.TrimSuffix(references, "refs") + "pack"} {
@@ -187,7 +186,7 @@ func TestSharedDamageSweep(t *testing.T) {
 				n := newNode(t, fs, first, unthrottled)
 				n.must(err)
 				good, report := n.readable(points), mustScrub(t, n)
-				if (len(good) == len(points)) != (path == references) {
+				if (len(good) == len(points)) != (path == references || name == "bit at the end") { // a pack ends with a point record
 					t.Errorf("%d of %d points can be read", len(good), len(points))
 				}
 				for _, p := range points {
@@ -200,9 +199,6 @@ func TestSharedDamageSweep(t *testing.T) {
 					}
 				}
 				n.checkEach(points)
-				if name == "zeroed" && path != references {
-					return // a rebuild cannot find the frames of a pack that follow a destroyed frame header
-				}
 				n.loseIndex()
 				n.resume(points)
 			})

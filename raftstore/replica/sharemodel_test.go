@@ -31,9 +31,9 @@ func (n *node) must(err error) {
 	}
 }
 
-// unthrottled also disables the cache, which would hide missing content.
+// unthrottled allows concurrent compactions. It also disables the cache, which would hide missing content.
 func unthrottled(o *Options) {
-	o.CompactBytesPerSec, o.frameCacheBytes, o.RepackAfter = 1<<40, 1, time.Nanosecond
+	o.compactions, o.frameCacheBytes, o.RepackAfter = 3, 1, time.Nanosecond
 }
 
 // sibling returns the source of another group for the same node.
@@ -95,9 +95,30 @@ func (n *node) awaitCounts() {
 			return nil
 		}))
 		usage := n.store.Index.Packs.All()
+		if !n.totalsMatch(usage) {
+			return false
+		}
 		maps.DeleteFunc(usage, func(_ uint32, u index.Usage) bool { return u.Live == 0 })
 		return maps.EqualFunc(live, usage, func(want int64, u index.Usage) bool { return u.Live == want })
 	})
+}
+
+// totalsMatch compares the running totals with sums over all packs.
+func (n *node) totalsMatch(usage map[uint32]index.Usage) bool {
+	left, sparse := n.Usage(), map[uint32]index.Usage{}
+	for no, u := range usage {
+		left.BlocksLive -= u.Live
+		left.BlocksTotal -= u.Total
+		if u.Live > 0 && 2*u.Live <= u.Total {
+			sparse[no] = u
+		}
+	}
+	for _, sizes := range []map[uint32]int64{n.store.PackStore.Packs(), n.store.PackStore.ReferenceFiles()} {
+		for _, bytes := range sizes {
+			left.PackBytes -= bytes
+		}
+	}
+	return left.BlocksLive == 0 && left.BlocksTotal == 0 && left.PackBytes == 0 && maps.Equal(sparse, n.store.Index.Packs.Sparse())
 }
 
 // duplicate writes copies of parts of library, repeated blocks, and content that the same address had earlier.

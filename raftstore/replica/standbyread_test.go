@@ -55,7 +55,7 @@ type standbyCase struct {
 	first *sourcePoint
 	reads *atomic.Int64 // of store packs
 
-	locked atomic.Bool
+	locked, digests atomic.Bool
 }
 
 const standbySlots = 32
@@ -66,6 +66,7 @@ func newStandbyCase(t *testing.T) *standbyCase {
 	c.node = newNode(t, nil, c.src, func(o *Options) {
 		o.frameCacheBytes, o.FS = 1, countedPacks{o.FS, c.reads}
 		o.Locked = func(ident.GroupID) bool { return c.locked.Load() }
+		o.HasLock = func(ident.GroupID) bool { return c.digests.Load() }
 	})
 	c.spec = c.rawDisk(c.src, filepath.Join(t.TempDir(), "disk.raw"), disk.Refuse)
 	content := make([]byte, len(c.v.content))
@@ -224,7 +225,7 @@ func TestStandbyDiskDoesNotHideDamage(t *testing.T) {
 	if err := q.ReadStored(c.v.id, make([]byte, len(c.v.content)), 0); !errors.As(err, new(*target.MediumError)) {
 		t.Errorf("reading the store: %v, want a medium error", err)
 	}
-	if r, err := c.ScrubLocal(t.Context(), 0); err != nil || len(r.Damages) > 0 || r.Repaired == 0 {
+	if r, err := c.ScrubLocal(t.Context(), ScheduledScrub{}); err != nil || len(r.Damages) > 0 || r.Repaired == 0 {
 		t.Errorf("the scrub did not repair the store from the disk: %+v, %v", r, err)
 	}
 	if err := q.ReadStored(c.v.id, make([]byte, len(c.v.content)), 0); err != nil {
@@ -255,7 +256,7 @@ func TestRepairFromDetachedDisk(t *testing.T) {
 	if err := q.ReadAt(c.v.id, make([]byte, 512), changed.Off); err == nil {
 		t.Error("the machine's write was returned as content of the point")
 	}
-	r, err := c.ScrubLocal(t.Context(), 0)
+	r, err := c.ScrubLocal(t.Context(), ScheduledScrub{})
 	if err != nil || len(r.Damages) != 1 || r.Damages[0].Off != changed.Off || r.Damages[0].Len != changed.Len {
 		t.Errorf("scrub: %+v, %v; want only %v", r, err, changed)
 	}

@@ -31,6 +31,9 @@ func (s *schedule) hasten() {
 	if len(s.lastResult.GetDamages()) > 0 {
 		due = time.Unix(0, s.lastResult.GetEnded()).Add(rescrubPause)
 	}
+	if due.Before(s.now()) {
+		due = s.now()
+	}
 	if due.Before(s.due) {
 		s.due = due
 		s.saveLocked()

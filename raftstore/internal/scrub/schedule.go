@@ -14,19 +14,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
 
 // Settings of scheduled scrubs.
 const (
-	scrubRate        = 32 << 20 // bytes per second; the hosts' I/O has priority
+	saveEvery        = 10 * time.Second // the most work that a crash undoes
 	checkIntervalMax = 30 * time.Second
 	checkIntervalMin = 100 * time.Millisecond
 )
 
-// schedule holds the time of the next scheduled scrub and the result of the last scrub. Both survive restarts. It is safe
-// for concurrent use.
+// schedule holds the time of the next scheduled scrub, its position, and the result of the last scrub. They survive restarts.
+// It is safe for concurrent use.
 type schedule struct {
 	path  string
 	every time.Duration // 0: no scheduled scrubs
@@ -36,12 +37,18 @@ type schedule struct {
 	mu         sync.Mutex
 	due        time.Time
 	lastResult *rpc.NodeScrub // nil: none; replaced, never modified
+	position   replica.ScrubPosition
+	failure    string // the error of the last scrub
+	saved      time.Time
 }
 
 // scrubRecord is the content of the file.
 type scrubRecord struct {
 	Due  int64  `json:"due"`            // ns since 1970
 	Last []byte `json:"last,omitempty"` // rpc.NodeScrub
+
+	Position replica.ScrubPosition `json:"position,omitzero"`
+	Failure  string                `json:"failure,omitempty"`
 }
 
 // openSchedule loads the schedule from path. An unreadable file is ignored, because the next scrub finds the same damage
@@ -63,6 +70,7 @@ func openSchedule(path string, every time.Duration, now func() time.Time, log *s
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.position, s.failure = r.Position, r.Failure
 	if s.due = time.Unix(0, r.Due); r.Due == 0 && every > 0 {
 		s.due = s.now().Add(rand.N(every)) // nodes that start together do not scrub together
 		s.saveLocked()
@@ -71,7 +79,8 @@ func openSchedule(path string, every time.Duration, now func() time.Time, log *s
 }
 
 func (s *schedule) saveLocked() {
-	r := scrubRecord{Due: s.due.UnixNano()}
+	s.saved = s.now()
+	r := scrubRecord{Due: s.due.UnixNano(), Position: s.position, Failure: s.failure}
 	var err error
 	if s.lastResult != nil {
 		r.Last, err = proto.Marshal(s.lastResult)
@@ -103,6 +112,47 @@ func (s *schedule) isDue() bool {
 	return !now.Before(s.due)
 }
 
+func (s *schedule) save() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.saveLocked()
+}
+
+// resume returns the settings for the scrub that is due.
+func (s *schedule) resume() replica.ScheduledScrub {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return replica.ScheduledScrub{Every: s.every, From: s.position, Progress: s.advance}
+}
+
+func (s *schedule) advance(to replica.ScrubPosition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.position = to
+	if s.now().Sub(s.saved).Abs() >= min(saveEvery, s.every/16) {
+		s.saveLocked()
+	}
+}
+
+// overdue implements Service.Overdue.
+func (s *schedule) overdue(caughtUp bool) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.every <= 0:
+		return ""
+	case s.failure != "":
+		return "it has failed: " + s.failure
+	case s.now().Before(s.due.Add(s.every)):
+		return ""
+	case !caughtUp:
+		return "the node has not caught up with its cluster"
+	case s.position.Disk.IsZero():
+		return "it is still reading the store; the disk is too slow or too busy, or the node was off"
+	}
+	return "it is still reading standby disk " + s.position.Disk.String() + "; the disks are too slow or too busy, or the node was off"
+}
+
 // record stores the result of a scheduled or requested scrub. A scrub that failed without finding damage does not replace
 // the last result, but it does move the due time, so it is not retried at once.
 func (s *schedule) record(n *rpc.NodeScrub) {
@@ -111,6 +161,7 @@ func (s *schedule) record(n *rpc.NodeScrub) {
 	if s.every > 0 {
 		s.due = s.now().Add(s.every)
 	}
+	s.position, s.failure = replica.ScrubPosition{}, n.GetError()
 	if n.GetError() == "" || len(n.GetDamages()) > 0 {
 		s.lastResult = n
 	}

@@ -5,10 +5,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/ratelimit"
 )
 
 // TestScrubsAreDue checks a node's scrub schedule across restarts, an interrupted scrub, a clock that is set back, and an unreadable file.
@@ -81,5 +85,35 @@ func TestScrubTurn(t *testing.T) {
 	}
 	if turn.acquire(stuck) {
 		t.Error("a second scrub beside one that has not ended")
+	}
+}
+
+// The position of a scrub survives a crash. A scrub that is late or has failed is reported until one succeeds.
+func TestPositionAndOverdue(t *testing.T) {
+	path, now := filepath.Join(t.TempDir(), "scrubs"), time.Unix(1e9, 0)
+	open := func() *schedule {
+		return openSchedule(path, time.Hour, func() time.Time { return now }, slog.New(slog.DiscardHandler))
+	}
+	s, at := open(), replica.ScrubPosition{Pack: 7, Disk: ident.NewUUID(), Block: 9}
+	now = s.due.Add(time.Minute)
+	s.resume().Progress(at)
+	if s = open(); s.resume().From != at || s.overdue(true) != "" {
+		t.Errorf("resumes at %+v; overdue: %q", s.resume().From, s.overdue(true))
+	}
+	now = now.Add(time.Hour)
+	if why := s.overdue(true); !strings.Contains(why, at.Disk.String()) {
+		t.Errorf("after a whole period: %q", why)
+	}
+	s.record(&rpc.NodeScrub{Error: "cut off"})
+	if why := open().overdue(true); !strings.Contains(why, "cut off") {
+		t.Errorf("after a failure: %q", why)
+	}
+	s.record(&rpc.NodeScrub{})
+	if s = open(); s.resume().From != (replica.ScrubPosition{}) || s.overdue(true) != "" {
+		t.Errorf("after a scrub, it resumes at %+v; overdue: %q", s.resume().From, s.overdue(true))
+	}
+	const size, week = 20e12, 7 * 24 * time.Hour
+	if took := time.Duration(size/ratelimit.ScrubRate(size, week)) * time.Second; took > week*2/3 {
+		t.Errorf("20 TB take %v", took)
 	}
 }

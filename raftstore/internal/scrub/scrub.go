@@ -23,7 +23,7 @@ import (
 // Copies is the part of the node's local copies that checks and repairs stored content.
 type Copies interface {
 	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
-	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	ScrubLocal(ctx context.Context, q replica.ScheduledScrub) (replica.ScrubReport, error)
 	TakeDamage() bool
 	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 }
@@ -202,7 +202,10 @@ func (s *Service) RunSchedule() {
 			yield()
 			continue
 		}
-		rep, err := s.copies.ScrubLocal(ctx, scrubRate)
+		rep, err := s.copies.ScrubLocal(ctx, s.schedule.resume())
+		if ctx.Err() != nil {
+			s.schedule.save()
+		}
 		r := s.finish(ctx, rep, err)
 		s.slot.release()
 		if ctx.Err() == nil {
@@ -212,6 +215,10 @@ func (s *Service) RunSchedule() {
 		yield()
 	}
 }
+
+// Overdue says why the last scheduled scrub has failed, or why the present one has taken longer than the period of the schedule. It
+// returns "" if neither is the case.
+func (s *Service) Overdue() string { return s.schedule.overdue(s.raft.CaughtUp()) }
 
 // Mend implements rpc.PointsServer.
 func (s *Service) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply, error) {
@@ -226,9 +233,6 @@ func (s *Service) Mend(ctx context.Context, r *rpc.MendRequest) (*rpc.MendReply,
 	group := ident.GroupID{UUID: g}
 	if err := s.checkOwner(ctx, group); err != nil {
 		return nil, err
-	}
-	if s.locked(group) { // content is checked only by a 64-bit hash, which can be forged
-		return nil, fmt.Errorf("%w: the group is locked, and is repaired only from other nodes; to trust the gateway, remove the lock temporarily", rpc.ErrInUse)
 	}
 	if r.GetNode() != s.raft.Name() {
 		if port.Forwarded(ctx) {
@@ -273,9 +277,4 @@ func (s *Service) checkOwner(ctx context.Context, id ident.GroupID) error {
 		return fmt.Errorf("%w: group %s belongs to gateway %s, but the caller is %s %s", rpc.ErrBadRequest, id, g.GatewayName, who.Role, who.Name)
 	}
 	return nil
-}
-
-// locked reports whether a group has a retention lock.
-func (s *Service) locked(id ident.GroupID) bool {
-	return consensus.View(s.raft, func(st *meta.State) bool { return st.HasLock(id) })
 }

@@ -45,7 +45,8 @@ func (s *Store) OpenCopies(ctx context.Context, hooks RebuildHooks) (Copies, err
 	opt := replica.Options{
 		Dir: s.folder.Path("replica"), Packs: s.Packs, Keys: s.Keys, ReserveBytes: s.opt.ReserveBytes, Fetch: s.remote.FetchPack, Peer: s.remote,
 		Node: s.raft.Name(), Logger: s.opt.Logger, MemoryBytes: s.opt.MemoryBytes / 3 * 2, Nice: workerNice, OpenBacking: s.openDisk,
-		HasQuota: s.hasQuota, Locked: s.mayBeLocked, FS: s.opt.Writeback.FS(), Domain: s.opt.Domain, ColdAfter: s.opt.ColdAfter,
+		HasQuota: s.hasQuota, Locked: s.mayBeLocked, HasLock: s.hasLock,
+		FS: s.opt.Writeback.FS(), Domain: s.opt.Domain, ColdAfter: s.opt.ColdAfter,
 	}
 	if s.bucket != nil {
 		opt.Bucket, opt.LiftAfter, opt.LingerBytes = s.bucket, s.bucket.Config().LiftAfter, s.bucket.Config().LocalMax/lingerDivisor
@@ -181,7 +182,7 @@ type Copies interface {
 	VerifyUnlessKnown(ctx context.Context, id ident.UUID) (r replica.VerifyReport, known bool, err error)
 	RepairDisk(ctx context.Context, id ident.UUID) (disk.Repair, error)
 	Scrub(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
-	ScrubLocal(ctx context.Context, bytesPerSecond int64) (replica.ScrubReport, error)
+	ScrubLocal(ctx context.Context, q replica.ScheduledScrub) (replica.ScrubReport, error)
 	Repair(ctx context.Context, g ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []replica.Damage, error)
 	TakeDamage() bool
 	IndexErr() error

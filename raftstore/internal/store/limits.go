@@ -138,7 +138,11 @@ func (s *Store) hasQuota(group ident.GroupID) bool {
 
 // mayBeLocked reports whether a group has a retention lock, or the node has not applied enough of the log to know.
 func (s *Store) mayBeLocked(group ident.GroupID) bool {
-	return !s.raft.CaughtUp() || consensus.View(s.raft, func(st *meta.State) bool { return st.HasLock(group) })
+	return !s.raft.CaughtUp() || s.hasLock(group)
+}
+
+func (s *Store) hasLock(group ident.GroupID) bool {
+	return consensus.View(s.raft, func(st *meta.State) bool { return st.HasLock(group) })
 }
 
 // checkQuota returns rpc.ErrQuota if the group has reached its quota on this node.

@@ -199,6 +199,7 @@ func (s *Store) reserve(t temperature, n int) (*active, int64, error) {
 	i := s.packs[s.active[t].no]
 	at := i.bytes
 	i.bytes += int64(n)
+	s.bytes += int64(n)
 	i.pending++
 	s.active[t].use()
 	return s.active[t], at, nil
@@ -217,6 +218,7 @@ func (s *Store) beginLocked(t temperature) error {
 		delete(s.packs, no)
 		return errors.Join(fmt.Errorf("begin store pack %d: %w", no, err), f.Close(), durable.Remove(s.opt.FS, path))
 	}
+	s.bytes += pack.HeaderBytes
 	s.active[t] = newActive(no, f, func() error { return durable.SyncDir(s.opt.FS, s.dir) })
 	return nil
 }

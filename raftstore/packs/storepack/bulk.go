@@ -132,6 +132,7 @@ func (s *Store) Link(k *Bulk, o Owner, link func(path string) error) (Batch, err
 	last := &k.Frames[len(k.Frames)-1]
 	s.mu.Lock()
 	s.packs[no] = &info{bytes: int64(last.At + last.Len), pending: 1, finished: true, owner: o, created: time.Since(s.opened)}
+	s.bytes += s.packs[no].bytes
 	s.mu.Unlock()
 	s.passing.wrote(no)
 	return Batch{s: s, no: no, Loose: k.Loose}, nil

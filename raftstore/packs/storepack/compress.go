@@ -39,21 +39,23 @@ func compress(b, data []byte) ([]byte, bool) {
 	return b, len(b)-at <= len(data)-len(data)/8
 }
 
-// coldEncoder returns the encoder for cold frames. It compresses one frame at a time, because its tables take 4 MiB.
-var coldEncoder = sync.OnceValue(func() *zstd.Encoder {
+// coldEncoders holds an encoder for each goroutine that compresses cold frames. The tables of one take 4 MiB.
+var coldEncoders = sync.Pool{New: func() any {
 	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithEncoderCRC(false),
 		zstd.WithWindowSize(SlotBytes), zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		panic(fmt.Sprintf("storepack: the options of the compressor are not valid: %v", err)) // the options are constant
 	}
 	return enc
-})
+}}
 
 // compressCold is like compress, but takes three times the CPU time for a smaller result. It decodes the result again, because
 // that will replace the only copy.
 func compressCold(b, data []byte) ([]byte, bool) {
 	at := len(b)
-	b = coldEncoder().EncodeAll(data, b)
+	enc := coldEncoders.Get().(*zstd.Encoder)
+	defer coldEncoders.Put(enc)
+	b = enc.EncodeAll(data, b)
 	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
 	defer frameBuffers.Put(buf)
 	decoded := buf[:len(data)]

@@ -82,3 +82,20 @@ func (s *Store) ReadWhole(ref Ref, leaves []leaf.Leaf, p []byte) bool {
 	return err == nil && slices.EqualFunc(h.Blocks, leaves, func(k BlockHead, l leaf.Leaf) bool { return k.Leaf == l }) &&
 		expand(p[:len(leaves)*leaf.BlockSize], typ, body) == nil
 }
+
+// Check verifies the checksums of local frames, and calls failed for each one that cannot be read. The disk gets all requests at once.
+func (s *Store) Check(frames []Ref, failed func(no uint32, err error)) {
+	for _, ref := range frames {
+		if h, err := s.files.get(ref.Pack); err == nil {
+			_ = h.f.Prefetch(int64(ref.At), int64(ref.Len)) // the read reports errors
+			h.release()
+		}
+	}
+	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
+	defer frameBuffers.Put(buf)
+	for _, ref := range frames {
+		if _, err := s.readFrame(buf[:], ref); err != nil {
+			failed(ref.Pack, err)
+		}
+	}
+}

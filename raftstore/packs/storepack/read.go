@@ -41,30 +41,39 @@ func (s *Store) ReadRaw(ref Ref) (uint8, []byte, error) { return s.readRaw(nil, 
 
 // readRaw is ReadRaw, into buf if that is large enough.
 func (s *Store) readRaw(buf []byte, ref Ref) (uint8, []byte, error) {
-	if ref.Len < pack.FrameHeadBytes || ref.Len > pack.MaxBytes {
-		return 0, nil, fmt.Errorf("%w: pack %d at %d: frame of %d bytes", ErrDamaged, ref.Pack, ref.At, ref.Len)
-	}
-	h, err := s.files.get(ref.Pack)
+	fr, err := s.readFrame(buf, ref)
 	if err != nil {
 		return 0, nil, err
-	}
-	defer h.release()
-	b := slices.Grow(buf[:0], int(ref.Len))[:ref.Len]
-	if _, err := h.f.ReadAt(b, int64(ref.At)); err != nil {
-		return 0, nil, fmt.Errorf("%w: read pack %d at %d+%d: %w", ErrDamaged, ref.Pack, ref.At, ref.Len, err)
-	}
-	fr, err := pack.ParseFrame(b, ref.At)
-	if err != nil {
-		return 0, nil, fmt.Errorf("%w: pack %d: %w", ErrDamaged, ref.Pack, err)
-	}
-	if got := pack.FrameHeadBytes + len(fr.Payload); got != len(b) {
-		return 0, nil, fmt.Errorf("%w: pack %d at %d: frame of %d bytes, want %d", ErrDamaged, ref.Pack, ref.At, got, ref.Len)
 	}
 	typ, payload, err := decrypt(s.opt.Keys, fr.Type, fr.Payload)
 	if err != nil {
 		return 0, nil, s.locked(Ref{Pack: ref.Pack, At: ref.At}, err)
 	}
 	return typ, payload, nil
+}
+
+// readFrame is readRaw without the decryption.
+func (s *Store) readFrame(buf []byte, ref Ref) (pack.Frame, error) {
+	if ref.Len < pack.FrameHeadBytes || ref.Len > pack.MaxBytes {
+		return pack.Frame{}, fmt.Errorf("%w: pack %d at %d: frame of %d bytes", ErrDamaged, ref.Pack, ref.At, ref.Len)
+	}
+	h, err := s.files.get(ref.Pack)
+	if err != nil {
+		return pack.Frame{}, err
+	}
+	defer h.release()
+	b := slices.Grow(buf[:0], int(ref.Len))[:ref.Len]
+	if _, err := h.f.ReadAt(b, int64(ref.At)); err != nil {
+		return pack.Frame{}, fmt.Errorf("%w: read pack %d at %d+%d: %w", ErrDamaged, ref.Pack, ref.At, ref.Len, err)
+	}
+	fr, err := pack.ParseFrame(b, ref.At)
+	if err != nil {
+		return pack.Frame{}, fmt.Errorf("%w: pack %d: %w", ErrDamaged, ref.Pack, err)
+	}
+	if got := pack.FrameHeadBytes + len(fr.Payload); got != len(b) {
+		return pack.Frame{}, fmt.Errorf("%w: pack %d at %d: frame of %d bytes, want %d", ErrDamaged, ref.Pack, ref.At, got, ref.Len)
+	}
+	return fr, nil
 }
 
 // locked classifies a decryption error. An unavailable key or unsupported version is returned as such, and anything

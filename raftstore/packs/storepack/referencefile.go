@@ -146,6 +146,7 @@ func (s *Store) prepareReferences(no uint32, at int64, n int) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.bytes += at + int64(n) - s.references[no]
 	s.references[no] = at + int64(n)
 	return nil
 }
@@ -164,6 +165,7 @@ func (s *Store) deleteReferences(no uint32) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.bytes -= s.references[no]
 	delete(s.references, no)
 	return nil
 }

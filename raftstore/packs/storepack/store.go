@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"strings"
 	"sync"
 	"syscall"
@@ -78,6 +77,7 @@ type Store struct {
 	mu         sync.Mutex
 	packs      map[uint32]*info
 	references map[uint32]int64      // sizes of the reference files
+	bytes      int64                 // total size of packs and references
 	active     [temperatures]*active // if nil, the next Append starts a new pack
 	next       uint32
 	closed     bool
@@ -155,6 +155,7 @@ func (s *Store) load(name string) error {
 	} else {
 		s.references[no] = stat.Size()
 	}
+	s.bytes += stat.Size()
 	s.next = max(s.next, no+1)
 	return nil
 }
@@ -247,13 +248,7 @@ func (s *Store) Size(no uint32) int64 {
 func (s *Store) Usage() (count int, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range maps.Values(s.packs) {
-		bytes += i.bytes
-	}
-	for _, n := range s.references {
-		bytes += n
-	}
-	return len(s.packs), bytes
+	return len(s.packs), s.bytes
 }
 
 // Closed reports whether a pack is there, is not appended to any more, and no Append to it awaits Release.
@@ -273,6 +268,9 @@ func (s *Store) Delete(no uint32) (bool, error) {
 		s.mu.Unlock()
 		return false, nil
 	}
+	if i != nil {
+		s.bytes -= i.bytes
+	}
 	delete(s.packs, no)
 	s.mu.Unlock()
 	err := s.deleteReferences(no)
@@ -291,6 +289,7 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	if err != nil {
 		s.mu.Lock()
 		s.packs[no] = i // a later call retries the deletion
+		s.bytes += i.bytes
 		s.mu.Unlock()
 		return false, fmt.Errorf("delete store pack %d: %w", no, err)
 	}

@@ -219,9 +219,10 @@ func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candi
 	if err != nil {
 		return err
 	}
+	locked := x.s.Locked(g.ID())
 	for _, at := range slots {
 		for _, volume := range numbers[at.volume] {
-			if err = moveSlot(m, volume, at.slot, all[at]); err != nil {
+			if err = moveSlot(m, volume, at.slot, all[at], locked); err != nil {
 				return errors.Join(err, m.Close())
 			}
 		}
@@ -229,7 +230,7 @@ func (x *Indexer) moveSome(g *group.Group, slots []slotOf, all map[slotOf]*candi
 	return errors.Join(m.Commit(), m.Close())
 }
 
-func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) error {
+func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates, locked bool) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil {
 		return err
@@ -246,7 +247,7 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) erro
 				continue
 			}
 			oldest[b.Loc] = cmp.Or(oldest[b.Loc], e.Number)
-			if next, ok := betterLocation(b, oldest[b.Loc], have[i]); ok {
+			if next, ok := betterLocation(b, oldest[b.Loc], have[i], locked); ok {
 				to[b.Loc] = next
 			}
 		}
@@ -258,9 +259,9 @@ func moveSlot(m *index.Mover, volume uint32, slot uint64, have *candidates) erro
 }
 
 // betterLocation returns the location in an object that an entry should use for block b. It prefers the copy from the newest
-// point up to the entry's number. If the block is only stored locally, a copy from any point will do. Of two objects, the one
-// that was agreed on later wins.
-func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc, bool) {
+// point up to the entry's number. If the block is only stored locally, a copy from any point will do, unless the group is
+// locked: a later point may have other content with a forged leaf. Of two objects, the one that was agreed on later wins.
+func betterLocation(b *index.Block, number uint64, have []candidate, locked bool) (index.Loc, bool) {
 	var fallback index.Loc
 	for _, o := range have {
 		if o.block.Leaf != b.Leaf || storepack.IsShared(b.Loc.Pack) && b.Loc.Pack >= o.object {
@@ -271,5 +272,5 @@ func betterLocation(b *index.Block, number uint64, have []candidate) (index.Loc,
 		}
 		fallback = o.loc
 	}
-	return fallback, fallback != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack)
+	return fallback, fallback != (index.Loc{}) && !storepack.IsShared(b.Loc.Pack) && !locked
 }

@@ -35,7 +35,7 @@ func TestForgedLeafDoesNotReplaceSharedBlock(t *testing.T) {
 	must(err)
 	defer m.Close()
 	forged := candidate{object: in(3).Pack, point: 2, block: storepack.BlockHead{Leaf: 7}, loc: in(3)}
-	must(errors.Join(moveSlot(m, 1, 0, &candidates{{forged}}), m.Commit()))
+	must(errors.Join(moveSlot(m, 1, 0, &candidates{{forged}}, false), m.Commit()))
 	entries, err := m.Entries(1, 0)
 	must(err)
 	for i, object := range []uint32{1, 3, 1} {

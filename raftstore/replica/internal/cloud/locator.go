@@ -78,9 +78,13 @@ func (h *Objects) noteNonce(no uint32, nonce storepack.Nonce) {
 }
 
 // Find returns the locations in the bucket of a slot's blocks that have the leaves in want. Their objects stay pinned until
-// Release.
-func (b *Locator) Find(v ident.VolumeID, slot uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
-	return b.book.Find(v, slot, want, func(no uint32) bool {
+// Release. The blocks are for the point with the given number. In a locked group, content of later points is not used, because its
+// leaf may be forged.
+func (b *Locator) Find(v ident.VolumeID, slot, number uint64, want *[index.SlotBlocks]leaf.Leaf) (index.Slot, error) {
+	return b.book.Find(v, slot, want, func(no uint32, point uint64) bool {
+		if point > number && b.objects.s.Locked(b.group) {
+			return false
+		}
 		may, asked := b.pinned[no]
 		if !asked {
 			may = b.read[no] && b.objects.Pin(no)

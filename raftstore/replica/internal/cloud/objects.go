@@ -76,6 +76,8 @@ type Objects struct {
 
 	mu          sync.Mutex
 	byNumber    map[uint32]*object
+	all         roaring64.Bitmap // the keys of byNumber
+	condemned   roaring64.Bitmap // those of them that are condemned
 	toBeIndexed map[uint32]bool
 	catalogues  map[pack.ID]*storepack.Catalogue // of objects that this node has uploaded, until they are indexed
 	indexedOne  chan struct{}                    // closed and replaced when an object has been indexed
@@ -194,6 +196,11 @@ func (h *Objects) Set(all []BucketObject) {
 func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 	h.mu.Lock()
 	for _, c := range changed {
+		h.all.Add(uint64(c.Pack))
+		h.condemned.Remove(uint64(c.Pack))
+		if c.Condemned {
+			h.condemned.Add(uint64(c.Pack))
+		}
 		if o := h.byNumber[c.Pack]; o != nil {
 			o.BucketObject, o.synced = c, false
 			o.touched++
@@ -207,6 +214,8 @@ func (h *Objects) Change(changed []BucketObject, gone []uint32) {
 		}
 	}
 	for _, no := range gone {
+		h.all.Remove(uint64(no))
+		h.condemned.Remove(uint64(no))
 		delete(h.byNumber, no)
 		delete(h.toBeIndexed, no)
 	}
@@ -294,7 +303,8 @@ type unreferenced struct {
 func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fresh []unreferenced) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, no := range slices.Sorted(maps.Keys(h.byNumber)) {
+	for _, number := range roaring64.Or(h.s.Index.Packs.Unreferenced(&h.all), &h.condemned).ToArray() {
+		no := uint32(number)
 		o := h.byNumber[no]
 		if !follows(o.Group) {
 			continue
@@ -463,13 +473,12 @@ func (h *Objects) dropCatalogue(id pack.ID) {
 
 // mostlyDead lists the objects that are worth rewriting. It skips an object whose live block count still equals the one in tried.
 func (h *Objects) mostlyDead(tried map[uint32]int64) []BucketObject {
-	usage := h.s.Index.Packs.All()
+	usage := h.s.Index.Packs.Sparse()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var victims []BucketObject
-	for no, o := range h.byNumber {
-		u := usage[no]
-		if o.indexed && !o.Condemned && u.Live > 0 && u.Live*store.CompactDivisor <= u.Total && tried[no] != u.Live {
+	for no, u := range usage {
+		if o := h.byNumber[no]; o != nil && o.indexed && !o.Condemned && tried[no] != u.Live {
 			victims = append(victims, o.BucketObject)
 		}
 	}
@@ -482,6 +491,25 @@ func (h *Objects) Rank(id ident.GroupID) int { return h.bucket.Rank(id) }
 // Verify downloads an object and checks it against its name.
 func (h *Objects) Verify(ctx context.Context, o BucketObject) error {
 	return h.bucket.Check(ctx, o.ID, o.Size)
+}
+
+// CheckFrames downloads frames of one object, which must be in ascending order, with one request, and verifies their checksums.
+func (h *Objects) CheckFrames(ctx context.Context, frames []storepack.Ref) error {
+	first, last := frames[0], frames[len(frames)-1]
+	o, err := h.Find(first.Pack)
+	if err != nil {
+		return err
+	}
+	b, err := h.bucket.Fetch(ctx, o.ID, first.At, last.At+last.Len-first.At)
+	if err != nil {
+		return objectError(o, err)
+	}
+	for _, f := range frames {
+		if _, err := pack.ParseFrame(b[f.At-first.At:], f.At); err != nil {
+			return fmt.Errorf("%w: object %s: %w", storepack.ErrDamaged, o.ID, err)
+		}
+	}
+	return nil
 }
 
 // PackDeleter deletes the local store packs whose blocks have moved to the bucket.

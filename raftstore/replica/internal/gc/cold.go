@@ -88,8 +88,7 @@ func (c *Compactor) examine(ctx context.Context, no uint32) (done bool, err erro
 	}
 	err = errors.Join(err, c.deleter.DeleteDead())
 	took := time.Since(began)
-	rest := time.Duration(size)*time.Second/time.Duration(c.opt.CompactBytesPerSec) - took
-	_ = backoff.Sleep(ctx, max(rest, min(busyPause*took, c.UntilIdle()))) // the caller checks ctx
+	_ = backoff.Sleep(ctx, max(min(took, pauseMax), min(busyPause*took, c.UntilIdle()))) // the caller checks ctx
 	return true, err
 }
 

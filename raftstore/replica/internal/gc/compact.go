@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,7 @@ func (c *Compactor) Signal() {
 func (c *Compactor) Run() {
 	c.s.LowerPriority()
 	var again <-chan time.Time
+	var nextRepack time.Time
 	for {
 		select {
 		case <-c.s.Ctx.Done():
@@ -52,7 +54,12 @@ func (c *Compactor) Run() {
 		case <-again:
 		}
 		err := c.Round(c.s.Ctx)
-		wait, repackErr := c.Repack(c.s.Ctx)
+		var repackErr error
+		began, wait := time.Now(), time.Until(nextRepack)
+		if wait <= 0 {
+			wait, repackErr = c.Repack(c.s.Ctx)
+			nextRepack = time.Now().Add(min(wait, repackPause*time.Since(began)))
+		}
 		if again = nil; wait > 0 {
 			again = time.After(wait)
 		}
@@ -62,7 +69,7 @@ func (c *Compactor) Run() {
 	}
 }
 
-// Round compacts every pack that is mostly dead, at the rate of Options.CompactBytesPerSec.
+// Round compacts every pack that is mostly dead.
 func (c *Compactor) Round(ctx context.Context) error {
 	return c.compactAll(ctx, c.victims(), func() bool { return true })
 }
@@ -76,36 +83,59 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 	if err != nil {
 		return err
 	}
+	var mu sync.Mutex // guards victims, errs and c.stuck
 	var errs []error
-	sizes := c.s.PackStore.Packs()
-	for _, no := range victims {
-		err := c.CompactPack(ctx, o, no)
-		if errors.Is(err, errNoDomain) {
-			continue
+	next := func() (no uint32) {
+		mu.Lock()
+		defer mu.Unlock()
+		if len(victims) > 0 {
+			no, victims = victims[0], victims[1:]
 		}
-		errs = append(errs, err)
-		if live := c.s.Index.Packs.Usage(no).Live; live > 0 {
-			c.stuck[no] = live
-		}
-		errs = append(errs, c.deleter.DeleteDead())
-		if !pause(ctx, sizes[no], c.opt.CompactBytesPerSec) || !proceed() {
-			break
+		return no
+	}
+	work := func() {
+		c.s.LowerPriority()
+		for no := next(); no != 0; no = next() {
+			began := time.Now()
+			err := c.CompactPack(ctx, o, no)
+			if errors.Is(err, errNoDomain) {
+				continue
+			}
+			live, deleteErr := c.s.Index.Packs.Usage(no).Live, c.deleter.DeleteDead()
+			mu.Lock()
+			errs = append(errs, err, deleteErr)
+			if live > 0 {
+				c.stuck[no] = live
+			}
+			mu.Unlock()
+			if !pause(ctx, began) || !proceed() {
+				return
+			}
 		}
 	}
+	var workers sync.WaitGroup
+	for range min(c.opt.Jobs, len(victims)) {
+		workers.Go(work)
+	}
+	workers.Wait()
 	return errors.Join(errs...)
 }
 
-// pause sleeps for the time that n bytes take at the given rate. It returns false if ctx ends first.
-func pause(ctx context.Context, n, perSec int64) bool {
-	return backoff.Sleep(ctx, time.Duration(float64(n)/float64(perSec)*float64(time.Second))) == nil
+// pause sleeps for as long as the work since began has taken, so that the pace follows the speed and the load of the machine. It
+// returns false if ctx ends first.
+func pause(ctx context.Context, began time.Time) bool {
+	return backoff.Sleep(ctx, min(time.Since(began), pauseMax)) == nil
 }
+
+// pauseMax limits the pause after work that was blocked, for example by a full disk.
+const pauseMax = 5 * time.Second
 
 // victims lists the packs to compact, those with the fewest live blocks first.
 func (c *Compactor) victims() []uint32 {
-	usage := c.s.Index.Packs.All()
+	usage := c.s.Index.Packs.Sparse()
 	var out []uint32
 	for no, u := range usage {
-		if u.Live <= 0 || u.Live*store.CompactDivisor > u.Total || !c.s.PackStore.Closed(no) {
+		if !c.s.PackStore.Closed(no) {
 			continue
 		}
 		if live, tried := c.stuck[no]; !tried || live != u.Live {
@@ -113,7 +143,7 @@ func (c *Compactor) victims() []uint32 {
 		}
 	}
 	for no := range c.stuck {
-		if _, there := usage[no]; !there {
+		if c.s.Index.Packs.Usage(no).Live == 0 {
 			delete(c.stuck, no)
 		}
 	}

@@ -2,6 +2,7 @@ package gc
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,11 +17,11 @@ import (
 
 // Options configure garbage collection. The fields have the meaning that they have in replica.Options.
 type Options struct {
-	CompactBytesPerSec int64
-	RepackAfter        time.Duration
-	ColdAfter          time.Duration
-	LingerBytes        int64
-	HasQuota           func(ident.GroupID) bool
+	Jobs        int // packs that may be rewritten at the same time
+	RepackAfter time.Duration
+	ColdAfter   time.Duration
+	LingerBytes int64
+	HasQuota    func(ident.GroupID) bool
 }
 
 // Deleter deletes store packs that have no live block. Every part that frees or moves blocks calls it afterwards. It is safe for
@@ -29,7 +30,7 @@ type Deleter struct {
 	s   *store.Store
 	opt Options
 
-	jobs sync.Mutex // see excludeJobs
+	claims *claims // of the jobs of all Compactors
 
 	mu        sync.Mutex
 	lingering lingering
@@ -37,14 +38,7 @@ type Deleter struct {
 
 // NewDeleter returns a Deleter for the packs of s.
 func NewDeleter(s *store.Store, opt Options) *Deleter {
-	return &Deleter{s: s, opt: opt}
-}
-
-// excludeJobs calls f while no other job of any Compactor rewrites a pack.
-func (d *Deleter) excludeJobs(f func() error) error {
-	d.jobs.Lock()
-	defer d.jobs.Unlock()
-	return f()
+	return &Deleter{s: s, opt: opt, claims: newClaims(opt.Jobs)}
 }
 
 // DeleteDead deletes the store packs that have no live block. It first syncs the index, so that a crash cannot bring back a
@@ -78,6 +72,9 @@ func (d *Deleter) postponeIfInUse(no uint32) bool {
 
 // deleteRetired deletes a retired store pack, unless a rebuild of the index still needs it.
 func (d *Deleter) deleteRetired(no uint32) error {
+	if d.s.LostNotes.Pending(no) {
+		return nil
+	}
 	if d.s.Opt.HasBucket {
 		if d.s.PackStore.Closed(no) && d.linger(no, d.s.PackStore.Size(no)) {
 			return nil
@@ -120,15 +117,33 @@ func (d *Deleter) Run() {
 	}
 }
 
-// DeleteNotes deletes the packs that contain only notes, unless most of their notes are still needed. It keeps to the rate of
-// compaction.
+// RunRestore restores lost notes until the store is closed, and deletes the damaged packs that have waited for that.
+func (d *Deleter) RunRestore() {
+	d.s.LowerPriority()
+	var again <-chan time.Time
+	for {
+		select {
+		case <-d.s.Ctx.Done():
+			return
+		case <-d.s.LostNotes.Added():
+		case <-again:
+		}
+		if err := errors.Join(d.s.LostNotes.Restore(d.s.Ctx), d.DeleteDead()); err != nil && d.s.Ctx.Err() == nil {
+			d.s.Opt.Logger.Error("replica: cannot restore the metadata of a damaged store pack yet; a rebuild of the index may leave out points", "err", err)
+			again = time.After(time.Minute)
+		}
+	}
+}
+
+// DeleteNotes deletes the packs that contain only notes, unless most of their notes are still needed.
 func (d *Deleter) DeleteNotes() error {
-	for no, bytes := range d.s.PackStore.Packs() {
+	for no := range d.s.PackStore.Packs() {
 		if !d.s.Index.Packs.NeverReferenced(no) || !d.s.PackStore.Closed(no) {
 			continue
 		}
+		began := time.Now()
 		d.s.Index.Packs.PutDead(no)
-		if err := d.DeleteDead(); err != nil || !pause(d.s.Ctx, bytes, d.opt.CompactBytesPerSec) {
+		if err := d.DeleteDead(); err != nil || !pause(d.s.Ctx, began) {
 			return err
 		}
 	}

@@ -30,6 +30,7 @@ type job struct {
 	frames  map[ident.GroupID][]store.Frame
 	domains map[string]*domain
 	pinned  map[uint32]bool // the pack itself, and all packs in the domains' copies
+	shared  []uint32        // see claims
 }
 
 // domain is the part of a job for groups that may share blocks.
@@ -40,32 +41,37 @@ type domain struct {
 }
 
 // withJob surveys a closed pack, searches the store for its blocks if it is cold, and calls f. With cold, the pack is treated as cold
-// regardless of its state. Only one job runs at a time, so the pack gets no new reference meanwhile.
+// regardless of its state. The pack gets no new reference meanwhile.
 func (c *Compactor) withJob(o *store.Owners, no uint32, cold bool, f func(*job) error) error {
-	return c.deleter.excludeJobs(func() error {
-		j := &job{c: c, s: c.s, owners: o, no: no, domains: map[string]*domain{}, pinned: map[uint32]bool{}}
-		defer j.unpin()
-		if !j.pin(no) {
-			return nil // it has no live block
-		}
-		if err := j.prepare(cold); err != nil {
-			return err
-		}
-		return f(j)
-	})
+	j := &job{c: c, s: c.s, owners: o, no: no, domains: map[string]*domain{}, pinned: map[uint32]bool{}}
+	c.deleter.claims.begin(no)
+	defer j.release()
+	if !j.s.PackStore.Pin(no) {
+		return nil // it has no live block
+	}
+	j.pinned[no] = true
+	if err := j.prepare(cold); err != nil {
+		return err
+	}
+	return f(j)
 }
 
+// pin keeps another pack from being rewritten or deleted until the job ends, and reports whether that was still possible.
 func (j *job) pin(no uint32) bool {
-	if !j.pinned[no] && j.s.PackStore.Pin(no) {
-		j.pinned[no] = true
+	if !j.pinned[no] && j.c.deleter.claims.share(no) {
+		j.shared = append(j.shared, no)
+		if j.s.PackStore.Pin(no) {
+			j.pinned[no] = true
+		}
 	}
 	return j.pinned[no]
 }
 
-func (j *job) unpin() {
+func (j *job) release() {
 	for no := range j.pinned {
 		j.s.PackStore.Unpin(no)
 	}
+	j.c.deleter.claims.end(j.no, j.shared)
 }
 
 func (j *job) prepare(cold bool) error {

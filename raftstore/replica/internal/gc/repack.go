@@ -19,6 +19,9 @@ const (
 
 	// spaceCheckEvery is the interval at which the free space is checked while there are lightly compressed packs.
 	spaceCheckEvery = time.Minute
+
+	// That check visits every such pack. A deleted point repeats it only after this multiple of the time that it took.
+	repackPause = 1000
 )
 
 // Repack applies full compression to lightly compressed packs if space is short and Postpone has not been called for

@@ -126,7 +126,7 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 			}
 		}
 		if any {
-			have, err := a.locator.Find(v.id, slot, &want)
+			have, err := a.locator.Find(v.id, slot, a.e.Number, &want)
 			if err != nil {
 				return nil, err
 			}

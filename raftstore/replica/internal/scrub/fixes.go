@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/target"
 )
 
 // fix is an unreadable block together with its correct content.
@@ -19,6 +20,11 @@ type fix struct {
 	number uint64 // the oldest point that refers to this location
 	at     index.Loc
 	block  storepack.Block
+	proven bool // the content has the digest of the block
+}
+
+func (f fix) blockRange(slot uint64) target.Range {
+	return target.Range{Off: int64(slot)*index.SlotBlocks + int64(f.block.Index), Len: 1}
 }
 
 // fixBatch collects fixes for one volume, so that they are stored together. Storing needs the group's work lock, and on a busy node
@@ -28,6 +34,8 @@ type fixBatch struct {
 	numbers []uint32                     // of the volume in the index, ascending
 	slots   map[uint64]map[index.Loc]fix // by slot and damaged location
 	bytes   int64                        // of content in slots
+
+	unproven []target.Range // blocks of a locked group for which content with the right leaf was refused
 }
 
 func (k *pass) newBatch(g ident.GroupID, v ident.VolumeID) (*fixBatch, error) {
@@ -61,12 +69,17 @@ func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, amon
 			return err
 		}
 		for at, f := range fixes {
-			if !b.has(slot, at) {
+			if k.offered && !f.proven && k.s.Locked(b.group) {
+				b.unproven = append(b.unproven, f.blockRange(slot))
+				delete(fixes, at)
+			} else if !b.has(slot, at) {
 				b.bytes += int64(len(f.block.Data))
 			}
 		}
 		maps.Copy(fixes, b.slots[slot])
-		b.slots[slot] = fixes
+		if len(fixes) > 0 {
+			b.slots[slot] = fixes
+		}
 		return nil
 	})
 }
@@ -83,7 +96,7 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 // fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
 func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte, among func(index.Loc) bool) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
-	for _, volume := range numbers {
+	for _, volume := range slices.Backward(numbers) { // the oldest entry comes last
 		entries, err := m.Entries(volume, slot)
 		if err != nil {
 			return nil, err
@@ -98,7 +111,15 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 				if _, err := k.read(b); !store.IsDamage(err) {
 					continue
 				}
-				fixes[b.Loc] = fix{volume: volume, number: entries[e].Number, at: b.Loc,
+				digests, err := k.s.Index.Digests.Of(volume, slot, entries[e].Number)
+				if err != nil {
+					return nil, err
+				}
+				proven := digests[i] == index.DigestOf(data)
+				if fixes[b.Loc].proven && !proven {
+					data, proven = fixes[b.Loc].block.Data, true
+				}
+				fixes[b.Loc] = fix{volume: volume, number: entries[e].Number, at: b.Loc, proven: proven,
 					block: storepack.Block{Index: uint8(i), Class: b.Class, Leaf: b.Leaf, Data: data}}
 			}
 		}

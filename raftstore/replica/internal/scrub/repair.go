@@ -19,7 +19,7 @@ const repairBytesMax = 4 << 20
 
 // RepairFrom repairs unreadable blocks from content that the caller supplies. replica.Set.Repair documents the contract.
 func (s *Scrubber) RepairFrom(ctx context.Context, id ident.GroupID, v ident.VolumeID, off int64, content []byte) (int64, []Damage, error) {
-	k := &pass{s: s.s, groups: s.groups, ctx: ctx}
+	k := &pass{s: s.s, groups: s.groups, ctx: ctx, offered: true}
 	n, err := k.repairRange(id, v, off, content)
 	if err == nil {
 		err = k.resolve(false)
@@ -161,7 +161,7 @@ func (k *pass) finishRepairs() {
 
 var (
 	errNoCopy = errors.New("no other replica and no standby disk has the content")
-	errLocked = errors.New("no other replica has the content, and a locked group is not repaired from standby disks")
+	errLocked = errors.New("no other replica has the content, and no standby disk has content that is proved to be that of the locked group")
 )
 
 // only narrows d to the given blocks, if there are any.

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-
-	"golang.org/x/time/rate"
+	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -57,21 +58,28 @@ type Scrubber struct {
 	s      *store.Store
 	groups *group.Table
 	bucket *cloud.Objects
-	checks *rate.Limiter // frames that Rescue may read without a known reason
+	outage atomic.Pointer[time.Time] // when Rescue last found the bucket unreachable
 }
 
 // New returns a Scrubber. bucket is nil if there is no bucket.
 func New(s *store.Store, groups *group.Table, bucket *cloud.Objects) *Scrubber {
-	return &Scrubber{s: s, groups: groups, bucket: bucket, checks: rate.NewLimiter(checksPerSecond, checksBurst)}
+	return &Scrubber{s: s, groups: groups, bucket: bucket}
 }
 
-// Scrub checks all stored data, repairs what it can and reports the rest. With local, it reads only those objects of the bucket
-// that are known to be damaged.
-func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) (Report, error) {
-	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, ctx: ctx, local: local,
-		limiter: ratelimit.New(bytesPerSecond), bad: s.s.DamagedPacks.All(), ends: map[uint32]uint32{}, unresolved: map[uint32]bool{},
+// Options configure one scrub.
+type Options struct {
+	BytesPerSecond int64              // 0 means no limit
+	Local          bool               // only those objects of the bucket are read that are known to be damaged
+	After          uint32             // the same holds for the packs up to this number, which an interrupted scrub has read
+	Progress       func(after uint32) // receives the value of After with which the scrub could be resumed
+}
+
+// Scrub checks all stored data, repairs what it can and reports the rest.
+func (s *Scrubber) Scrub(ctx context.Context, opt Options) (Report, error) {
+	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, ctx: ctx, local: opt.Local, findable: map[uint32]map[storepack.Ref]bool{},
+		limiter: ratelimit.New(opt.BytesPerSecond), bad: s.s.DamagedPacks.All(), ends: map[uint32]uint32{}, unresolved: map[uint32]bool{},
 		unusable: map[uint32]error{}, known: map[storepack.Ref]error{}}
-	if err := k.readPacks(); err != nil {
+	if err := k.readPacks(opt); err != nil {
 		return k.report, err
 	}
 	if err := k.readObjects(); err != nil {
@@ -81,6 +89,9 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, local bool) 
 		return k.report, err
 	}
 	if err := k.resolve(true); err != nil {
+		return k.report, err
+	}
+	if err := s.s.LostNotes.Restore(ctx); err != nil {
 		return k.report, err
 	}
 	for no, bad := range k.bad {
@@ -98,6 +109,7 @@ type pass struct {
 	bucket  *cloud.Objects // nil if there is no bucket
 	ctx     context.Context
 	local   bool // read only the objects in the bucket that are known to be damaged
+	offered bool // the content for repairs comes from a source that the source site can change
 	limiter ratelimit.Limiter
 	bad     map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
 	known   map[storepack.Ref]error // results of reading single frames of damaged packs
@@ -106,9 +118,10 @@ type pass struct {
 	repairs repairQueue
 	report  Report
 
-	unusable   map[uint32]error // objects with a damaged catalogue; even their readable blocks are stored again
-	unresolved map[uint32]bool  // packs that still have unreadable blocks
-	incomplete error            // why a damaged object could not be checked again
+	unusable   map[uint32]error                  // objects with a damaged catalogue; even their readable blocks are stored again
+	findable   map[uint32]map[storepack.Ref]bool // for each damaged local pack, the frames that a rebuild of the index would find
+	unresolved map[uint32]bool                   // packs that still have unreadable blocks
+	incomplete error                             // why a damaged object could not be checked again
 }
 
 // suspect is a run of blocks in an index entry that could not be read.
@@ -119,34 +132,76 @@ type suspect struct {
 }
 
 // readPacks reads and decodes every local store pack.
-func (k *pass) readPacks() error {
-	for no, bytes := range k.s.PackStore.Packs() {
+func (k *pass) readPacks(opt Options) error {
+	sizes := k.s.PackStore.Packs()
+	for _, no := range slices.Sorted(maps.Keys(sizes)) {
 		if k.s.Ctx.Err() != nil {
 			return store.ErrClosed
 		}
-		if _, err := k.s.References(k.ctx, no); err != nil {
-			k.s.Opt.Logger.Error("scrub: cannot check or restore a reference file", "pack", no, "err", err)
-		}
-		if err := k.limiter.Wait(k.ctx, bytes); err != nil {
+		if no <= opt.After && !k.bad[no] {
+			k.bad[no], k.ends[no] = false, uint32(sizes[no])
+		} else if err := k.readPack(no, sizes[no]); err != nil {
 			return fmt.Errorf("scrub: %w", err)
 		}
-		err := k.s.PackStore.Scan(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
-			k.ends[no] = ref.At + ref.Len
-			if typ == storepack.TypePoint {
-				return nil
-			}
-			_, err := storepack.DecodeFrame(typ, payload)
-			return err
-		})
 		k.report.Packs++
-		k.report.Bytes += bytes
-		missing := k.keyMissing(err)
-		if missing {
-			k.ends[no] = math.MaxUint32
+		k.report.Bytes += sizes[no]
+		if no > opt.After && len(k.report.Locked) == 0 { // a resumed scrub must report a missing key too
+			opt.Progress(no)
 		}
-		k.noteRead(no, err != nil && !missing)
 	}
 	return nil
+}
+
+func (k *pass) readPack(no uint32, bytes int64) error {
+	if _, err := k.s.References(k.ctx, no); err != nil {
+		k.s.Opt.Logger.Error("scrub: cannot check or restore a reference file", "pack", no, "err", err)
+	}
+	if err := k.limiter.Wait(k.ctx, bytes); err != nil {
+		return err
+	}
+	err := k.s.PackStore.Scan(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
+		k.ends[no] = ref.At + ref.Len
+		if typ == storepack.TypePoint {
+			return nil
+		}
+		_, err := storepack.DecodeFrame(typ, payload)
+		return err
+	})
+	if k.keyMissing(err) {
+		k.ends[no], err = math.MaxUint32, nil
+	}
+	k.noteRead(no, err != nil)
+	if err != nil || k.ends[no] == 0 {
+		k.survey(no, false)
+	}
+	return nil
+}
+
+// appendWait is how long survey waits for the appends to a pack. One that is in progress looks like damage.
+const appendWait = time.Second
+
+// survey determines what a rebuild of the index would miss in a local pack: its lost notes, and the intact frames behind a destroyed
+// header. A rebuild cannot search for those frames, because the content of a volume may look like one. damaged says that
+// the pack is known to have lost a frame.
+func (k *pass) survey(no uint32, damaged bool) {
+	packs := k.s.PackStore
+	if !packs.Pin(no) {
+		return // it is being deleted, or was already missing at the start
+	}
+	defer packs.Unpin(no)
+	_ = packs.Finish(no) // even after an error, nothing more is appended behind the damage
+	for end := time.Now().Add(appendWait); !packs.Closed(no) && time.Now().Before(end); {
+		time.Sleep(appendWait / 100)
+	}
+	found := map[storepack.Ref]bool{}
+	err := packs.Survey(no, func(ref storepack.Ref, _ uint8, _ []byte) error {
+		found[ref] = true
+		return nil
+	}, func(storepack.Ref, error) { damaged = true })
+	if store.IsDamage(err) || err == nil && (damaged || len(found) == 0) {
+		k.findable[no] = found
+		k.s.LostNotes.Add(no, uint32(len(found)))
+	}
 }
 
 // noteRead records the result of reading a pack. Damage is published at once, because the repair may be hours away.
@@ -214,6 +269,9 @@ func (k *pass) block(b *index.Block) error {
 		k.known[b.Loc.Ref] = err
 		if store.IsDamage(err) {
 			k.noteRead(b.Loc.Pack, true)
+			if k.findable[b.Loc.Pack] == nil {
+				k.survey(b.Loc.Pack, true)
+			}
 			if !there && storepack.IsShared(b.Loc.Pack) { // the object was not listed yet, so the next scrub must check all of it
 				k.unresolved[b.Loc.Pack] = true
 			}
@@ -221,6 +279,9 @@ func (k *pass) block(b *index.Block) error {
 	}
 	return err
 }
+
+// errHidden makes a scrub store a readable block again.
+var errHidden = errors.New("the frame is behind a destroyed header")
 
 // read reads a block, bypassing the cache.
 func (k *pass) read(b *index.Block) ([]byte, error) {
@@ -230,6 +291,9 @@ func (k *pass) read(b *index.Block) ([]byte, error) {
 	f, err := k.s.PackStore.ReadUncached(b.Loc.Ref)
 	if err != nil {
 		return nil, err
+	}
+	if found := k.findable[b.Loc.Pack]; found != nil && !found[b.Loc.Ref] {
+		return nil, fmt.Errorf("%w: pack %d at %d: %w", storepack.ErrDamaged, b.Loc.Pack, b.Loc.At, errHidden)
 	}
 	return store.FrameBlock(f, b)
 }

@@ -132,7 +132,7 @@ func (m *Manager) add(spec disk.Spec) error {
 		return err
 	}
 	d, err := disk.New(spec, disk.Options{Dir: m.s.Path("disks"), FS: m.s.Opt.FS, OpenBacking: m.openBacking,
-		Precedence: &m.precedence, Logger: m.s.Opt.Logger, Rescue: m.rescue})
+		Precedence: &m.precedence, Logger: m.s.Opt.Logger, Rescue: m.rescue, Successor: m.successor})
 	if err != nil {
 		return err
 	}

@@ -106,3 +106,27 @@ func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
 	}
 	return nil
 }
+
+// successor implements disk.SuccessorFunc.
+func (m *Manager) successor(p ident.Point, number uint64, v ident.VolumeID, size int64, state leaf.State) (next ident.Point, nextNumber uint64, err error) {
+	points := m.s.Index.Points
+	if _, err := points.Lookup(p); !store.IsNoPoint(err) {
+		return p, number, err
+	}
+	next, nextNumber = p, number
+	err = points.Numbers(p.Group, func(n uint64, _ bool) error {
+		if n <= number || next != p {
+			return nil
+		}
+		rec, err := points.Point(p.Group, n)
+		if err != nil {
+			return store.IgnoreNoPoint(err)
+		}
+		h, err := store.NewPoint(rec)
+		if err == nil && h.Complete(v) && h.State(v).Size == size && h.State(v).State == state {
+			next, nextNumber = rec.Point, n
+		}
+		return err
+	})
+	return next, nextNumber, err
+}

@@ -82,7 +82,7 @@ func (s *Store) SimilarPacks(hints index.Hints, c Copies) ([]uint32, error) {
 	}
 	maps.DeleteFunc(votes, func(no uint32, _ int) bool {
 		u := s.Index.Packs.Usage(no)
-		return u.Live*CompactDivisor <= u.Total
+		return u.Live*index.CompactDivisor <= u.Total
 	})
 	packs := slices.SortedFunc(maps.Keys(votes), func(a, b uint32) int { return cmp.Or(votes[b]-votes[a], cmp.Compare(a, b)) })
 	return packs[:min(len(packs), similarPacksMax)], nil

@@ -39,6 +39,7 @@ func (d *DamagedPacks) Load(s *Store) error {
 	for no := range s.Index.Packs.All() {
 		if _, ok := present[no]; !ok && !storepack.IsShared(no) {
 			d.Note(no, storepack.ErrNotFound)
+			s.LostNotes.Add(no, 0)
 		}
 	}
 	return err

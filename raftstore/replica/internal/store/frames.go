@@ -125,10 +125,6 @@ func (s *Store) VolumesOf(g ident.GroupID) (map[uint32]ident.VolumeID, map[ident
 	return volumes, numbers, err
 }
 
-// CompactDivisor sets when a pack or object is rewritten: when at most one block in this many is live. Compaction therefore
-// rewrites at most one block for each block that has died.
-const CompactDivisor = 2
-
 // Frames are appended to store packs in batches of about BatchBytes, or at most BatchSlots slots.
 const (
 	BatchBytes = 1 << 20

@@ -11,6 +11,7 @@ import (
 // SaveNotes copies the notes of a pack that is about to be deleted into another pack, and makes them durable. Notes are what
 // rebuilding the index needs apart from content: the records of retained points, and the records of zeroed blocks that a point
 // still reads as zero. If the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns stays.
+// A damaged pack stays too, until LostNotes has replaced its notes.
 func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
 	if stays, err := s.saveNotes(no, false); err == nil {
 		return stays, nil
@@ -26,24 +27,22 @@ func (s *Store) saveNotes(no uint32, skipDamage bool) (stays bool, err error) {
 	}
 	var damage error
 	err = s.PackStore.Survey(no, n.frame, func(_ storepack.Ref, err error) { damage = err })
+	if (skipDamage && IsDamage(cmp.Or(err, damage)) || err == nil && damage == nil && n.frames == 0) && s.LostNotes.Add(no, n.frames) {
+		return true, n.m.Close()
+	}
 	if !skipDamage {
 		err = cmp.Or(err, damage)
 	}
 	if err = errors.Join(err, n.m.Close()); err != nil || n.b.Empty() {
-		if errors.Is(err, storepack.ErrNotFound) {
+		if errors.Is(err, storepack.ErrNotFound) && skipDamage {
 			return false, nil
 		}
 		return false, err
 	}
-	if s.Index.Packs.NeverReferenced(no) && int64(n.b.Len())*CompactDivisor > s.PackStore.Size(no) {
+	if s.Index.Packs.NeverReferenced(no) && int64(n.b.Len())*index.CompactDivisor > s.PackStore.Size(no) {
 		return true, nil
 	}
-	_, batch, err := s.PackStore.Append(&n.b)
-	if err != nil {
-		return false, err
-	}
-	defer batch.Release()
-	return false, errors.Join(batch.Sync(), s.Index.Packs.Register(batch.Pack()))
+	return false, n.flush()
 }
 
 // notes collects the notes of a pack that are still needed.
@@ -51,12 +50,27 @@ type notes struct {
 	s      *Store
 	m      *index.Mover
 	b      storepack.Builder
+	frames uint32 // intact frames so far
 	volume uint32 // volume, point and last slot of the frame that is being built
 	point  uint64
 	slot   uint64
 }
 
+// flush durably stores the notes that were collected.
+func (n *notes) flush() error {
+	if n.b.Empty() {
+		return nil
+	}
+	_, batch, err := n.s.PackStore.Append(&n.b)
+	if err != nil {
+		return err
+	}
+	defer batch.Release()
+	return errors.Join(batch.Sync(), n.s.Index.Packs.Register(batch.Pack()))
+}
+
 func (n *notes) frame(_ storepack.Ref, typ uint8, payload []byte) error {
+	n.frames++
 	if typ == storepack.TypePoint {
 		return n.record(payload)
 	}
@@ -104,11 +118,15 @@ func (n *notes) record(payload []byte) error {
 	if err != nil || q.Point != p.Point {
 		return IgnoreNoPoint(err)
 	}
+	return n.addPoint(q)
+}
+
+func (n *notes) addPoint(p *index.Point) (err error) {
 	n.b.Start(0, 0) // ends the current frame, which is not encrypted
 	n.volume = 0
 	if n.b.Encrypter, err = n.s.Opt.Keys.Encrypter(n.s.Ctx, p.Group); err != nil {
 		return err
 	}
-	n.b.Record(index.EncodePoint(q))
+	n.b.Record(index.EncodePoint(p))
 	return nil
 }

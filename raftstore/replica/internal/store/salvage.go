@@ -17,8 +17,11 @@ import (
 // which they are asked. The gateway comes last, with its partner and the protected machine behind it. A node cannot call a gateway,
 // so the gateway offers its content after a scrub; see scrub.Scrubber.RepairFrom.
 func (w *View) repairSources() (sources []disk.Copy) {
-	if !w.distrusts() {
-		sources = slices.Concat([]disk.Copy{w.readNewestPoint}, w.attachedDisks(), w.detachedDisk())
+	sources = slices.Concat([]disk.Copy{w.readNewestPoint}, w.attachedDisks(), w.detachedDisk())
+	if w.distrusts() {
+		for i := range sources {
+			sources[i] = w.proven(sources[i])
+		}
 	}
 	if w.replicas != nil {
 		sources = append(sources, w.replicas)
@@ -26,12 +29,38 @@ func (w *View) repairSources() (sources []disk.Copy) {
 	return sources
 }
 
+// proven returns a Copy for blocks of one slot that zeroes those which do not have their digest.
+func (w *View) proven(read disk.Copy) disk.Copy {
+	return func(p []byte, off int64) bool {
+		var digests index.SlotDigests
+		err := w.withReader(false, func(r *index.Reader) error {
+			slot := uint64(off / index.SlotBytes)
+			written, err := r.Lookup(w.volume, slot, w.number, new(index.Slot))
+			if err == nil {
+				digests, err = w.s.Index.Digests.Of(w.volume, slot, written)
+			}
+			return err
+		})
+		if err != nil || !read(p, off) {
+			return false
+		}
+		i := off % index.SlotBytes / leaf.BlockSize
+		for block := range slices.Chunk(p, leaf.BlockSize) {
+			if index.DigestOf(block) != digests[i] {
+				clear(block)
+			}
+			i++
+		}
+		return true
+	}
+}
+
 // Locked reports whether a group has, or may have, a retention lock. A leaf can be forged, so it does not prove that content which
 // the source site has written later is that of a locked point.
 func (s *Store) Locked(g ident.GroupID) bool { return s.Opt.Locked != nil && s.Opt.Locked(g) }
 
-// distrusts reports whether w must not use the copies that the source site can change. That holds for every point of a locked
-// group, because the points share blocks, and other replicas repair theirs from any of them.
+// distrusts reports whether w needs more than a leaf to use a copy that the source site can change.
+// That holds for every point of a locked group, because the points share blocks, and other replicas repair theirs from any of them.
 func (w *View) distrusts() bool { return !w.ingests && w.s.Locked(w.copies.group) }
 
 // readNewestPoint reads the newest point, which has its own copy of a block if the gateway has sent the block again.

@@ -30,6 +30,7 @@ type Options struct {
 	HasBucket    bool // store packs are uploaded to a bucket
 	Peer         Peer
 	Locked       func(ident.GroupID) bool
+	HasLock      func(ident.GroupID) bool
 	Domain       func(ident.GroupID) string
 
 	FrameCacheBytes int64
@@ -47,6 +48,7 @@ type Store struct {
 	Poisoned     Poisoned // usable after its Load
 	Standbys     Standbys
 	DamagedPacks DamagedPacks // usable after its Load
+	LostNotes    LostNotes
 
 	readers keptReaders
 	closeMu sync.RWMutex // read-locked by WhileOpen
@@ -63,7 +65,9 @@ type Store struct {
 
 // New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
 func New(ctx context.Context, opt Options) *Store {
-	return &Store{Opt: opt, Ctx: ctx}
+	s := &Store{Opt: opt, Ctx: ctx}
+	s.LostNotes = LostNotes{s: s, added: make(chan struct{}, 1), packs: map[uint32]uint32{}}
+	return s
 }
 
 // Path returns a path below the directory of the store.
