@@ -2,9 +2,13 @@ package appliance
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -68,4 +72,32 @@ func TestScrub(t *testing.T) {
 			t.Errorf("damage %+v", d)
 		}
 	}
+}
+
+// After a restart, a gateway's scrub continues at its saved position. Its first report therefore has only the second damaged block.
+func TestGatewayScrubResumes(t *testing.T) {
+	c, ok := testConfig(t), ending(t, nil)
+	c.Volumes, c.Replication = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 512}}, false
+	s := start(t, api.RoleAll, c)
+	defer func() { stop(t, s) }()
+	put(t, s, "v", blockOf(1), 0)
+	put(t, s, "v", blockOf(1), 6<<20)
+	base, err := os.OpenFile(damageBase(t, s, "v"), os.O_WRONLY, 0)
+	ok(nil, err)
+	defer base.Close()
+	path, id := filepath.Join(s.main().Home.Dir(), "scrub.json"), s.main().Path.Volumes()[0].ID()
+	stop(t, s)
+	ok(base.WriteAt([]byte{0xff}, 6<<20))
+	ok(nil, os.WriteFile(path, fmt.Appendf(nil, `{"due": "2020-01-01T00:00:00Z", "volume": %q, "offset": %d}`, id, 4<<20), 0o600))
+
+	c.ScrubEvery = config.Duration(300 * time.Millisecond)
+	s = start(t, api.RoleAll, c)
+	testenv.Until(t, "the damage is reported", func() bool {
+		events := s.proc.Journal.Since(0)
+		i := slices.IndexFunc(events, func(e api.Event) bool { return e.Kind == "volume.damaged" })
+		if i >= 0 && !strings.Contains(events[i].Text, fmt.Sprint("offset ", 6<<20)) {
+			t.Fatalf("the scrub has started over: %s", events[i].Text)
+		}
+		return i >= 0
+	})
 }

@@ -268,11 +268,12 @@ func (v *Volume) Recheck(ctx context.Context, off int64) int64 {
 	}
 }
 
-// Scrub reads and verifies all data of the volume, and repairs what it can. Afterwards, Unreadable lists the remaining damage.
+// Scrub reads and verifies the data of the volume from the offset from on, and repairs what it can.
+// Afterwards, Unreadable lists the remaining damage.
 // step is called after each read with its length and its end; an error from it ends the scrub.
-func (v *Volume) Scrub(step func(n, end int64) error) error {
+func (v *Volume) Scrub(from int64, step func(n, end int64) error) error {
 	buf, size := make([]byte, repairStep), v.Size()
-	for off := v.occupiedFrom(0, size); off < size; off = v.occupiedFrom(off, size) {
+	for off := v.occupiedFrom(from, size); off < size; off = v.occupiedFrom(off, size) {
 		p := buf[:min(repairStep, size-off)]
 		if err := v.readUnpoisoned(p, off); err != nil && !isDamage(err) {
 			return err

@@ -49,7 +49,7 @@ func (w *world) damageLogged(p []byte, at int) {
 
 func (w *world) expectUnreadable(v *Volume, want ...target.Range) {
 	w.t.Helper()
-	must(w.t, v.Scrub(func(_, _ int64) error { return nil }))
+	must(w.t, v.Scrub(0, func(_, _ int64) error { return nil }))
 	v.Recheck(context.Background(), 0)
 	if got, _ := v.Unreadable(10); !slices.Equal(got, want) {
 		w.t.Fatalf("unreadable ranges %v, want %v", got, want)

@@ -172,6 +172,9 @@ func (n *Node) Close() error {
 	return errors.Join(errs...)
 }
 
+// ScrubOverdue says why the node's scheduled scrub has not finished within Options.ScrubEvery, or returns "".
+func (n *Node) ScrubOverdue() string { return n.services.scrubs.Overdue() }
+
 func ignoreClosed(err error) error {
 	if errors.Is(err, net.ErrClosed) {
 		return nil

@@ -22,6 +22,7 @@ const (
 	RuleUnprotected        = "unprotected"
 	RuleStandbyMissing     = "standby_missing"
 	RuleSchedule           = "schedule_failed"
+	RuleScrubOverdue       = "scrub_overdue"
 	RulePlanNotReady       = "plan_not_ready"
 	RuleDrillFailed        = "drill_failed"
 	RuleDrillOverdue       = "drill_overdue"
@@ -58,6 +59,7 @@ var runbooks = map[string]string{
 	RuleUnprotected:        "runbooks/unprotected.md",
 	RuleStandbyMissing:     "runbooks/unprotected.md#a-volume-has-no-standby-disk",
 	RuleSchedule:           "guide/points.md#a-schedule-fails",
+	RuleScrubOverdue:       "guide/disks.md#scrub",
 	RulePlanNotReady:       "runbooks/plan-alerts.md#a-plan-is-not-ready",
 	RuleDrillFailed:        "runbooks/plan-alerts.md#a-drill-has-failed",
 	RuleDrillOverdue:       "runbooks/plan-alerts.md#a-drill-is-overdue",

@@ -24,7 +24,7 @@ type RuleName string
 // RuleNames lists all alert rules. Package alerts defines them.
 var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "majority", "node_full", "bucket",
 	"node_lacks", "capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name",
-	"disk_failed", "provider_unreachable", "gateway_silent", "machine", "two_copies", "site_majority", "unprotected", "standby_missing", "schedule_failed",
+	"disk_failed", "provider_unreachable", "gateway_silent", "machine", "two_copies", "site_majority", "unprotected", "standby_missing", "schedule_failed", "scrub_overdue",
 	"plan_not_ready", "drill_failed", "drill_overdue", "not_paired", "witness_unreachable", "pair_differs", "pair_settings", "health"}
 
 // Check returns an error if no rule has this name.

@@ -69,6 +69,7 @@ const (
 
 	KindChangeMachine Kind = 140
 	KindChangeHost    Kind = 141
+	KindPrefer        Kind = 145
 )
 
 // Command is one change of the State.
@@ -177,6 +178,8 @@ func newCommand(k Kind) Command {
 	switch k {
 	case KindChangeMachine:
 		return &ChangeMachine{}
+	case KindPrefer:
+		return &Prefer{}
 	case KindChangeHost:
 		return &ChangeHost{}
 	case KindSetMachine:

@@ -42,6 +42,7 @@ func (m *DeleteGroup) apply(s *State, _ uint64) Result {
 		s.lastOwners[g.gatewayName] = true
 	}
 	delete(s.groups, g.id)
+	delete(s.Members.preferred, g.id)
 	delete(s.rules, g.id)
 	delete(s.quotas, g.id)
 	s.metadataVersion++

@@ -46,6 +46,7 @@ func samples() []Command {
 		&DeltaCommit{ShiftedCommit{Commit{Group: groupID(1), Term: 3, Data: []byte{0x81, 2, 3}}, 5}},
 		&MoveDisks{Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: groupID(1), To: groupID(2)},
 		&DeleteGroup{Group: groupID(1), Term: 2},
+		&Prefer{groupID(1), []string{"b"}},
 		&SetReplicas{3},
 		&Vote{"gw", Ballot{7, ident.UUID{1}}},
 		&SetMachine{Group: groupID(1), Term: 2, Definition: "{}"},

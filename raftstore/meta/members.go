@@ -13,6 +13,7 @@ type Members struct {
 	nodes     map[string]Node
 	replicas  uint32 // replicas per group, given enough nodes; 0 until the cluster is initialized
 	autopilot Autopilot
+	preferred map[ident.GroupID][]string // see Prefer; the slices are never modified
 }
 
 // Node is a member of the cluster.
@@ -39,13 +40,13 @@ func (m *Members) Named(name string) (Node, bool) {
 	return n, ok
 }
 
-// IdealPlacement returns the nodes on which a group would be placed if it were created now.
+// IdealPlacement returns the nodes on which a group should be placed.
 func (m *Members) IdealPlacement(group ident.GroupID) []string {
 	names := make([]string, 0, len(m.nodes))
 	for n := range m.nodes {
 		names = append(names, n)
 	}
-	ranked := rank(group, names)
+	ranked := m.rank(group, names)
 	return ranked[:min(len(ranked), int(m.replicas))]
 }
 

@@ -200,3 +200,6 @@ func (o *Objects) ByNumber(number uint32) (Object, bool) {
 
 // Has reports whether an object with the given ID has been added and not dropped.
 func (o *Objects) Has(id pack.ID) bool { return o.known.named(id) != nil }
+
+// Usage returns the number of objects, and their total size in bytes.
+func (o *Objects) Usage() (int, int64) { return o.known.len(), o.known.bytes }

@@ -15,6 +15,7 @@ type objectTable struct {
 	chunks [][]objectRow // every chunk but the last has objectChunk rows
 	count  int           // number of rows, including dead ones
 	dead   int           // number of dead rows
+	bytes  int64         // total size of the objects
 
 	// byID is an open-addressed hash table. Each slot holds a row's position plus 1, or 0 if it is empty. Its size is a
 	// power of two, and at least a quarter of the slots are empty.
@@ -60,6 +61,7 @@ func (t *objectTable) add(x Object) bool {
 		}
 		t.groups, t.groupNo[x.Group] = append(t.groups, x.Group), group
 	}
+	t.bytes += int64(x.Size)
 	t.push(objectRow{number: x.Number, group: group, id: x.ID, size: x.Size, catalogue: x.Catalogue, newest: x.Newest, condemned: x.Condemned})
 	return true
 }
@@ -117,6 +119,7 @@ func (t *objectTable) numbered(n uint32) *objectRow {
 // remove marks a row as dead, and rebuilds the table if too many rows are dead.
 func (t *objectTable) remove(r *objectRow) {
 	r.dead = true
+	t.bytes -= int64(r.size)
 	t.dead++
 	if t.dead > objectChunk && t.dead > t.count/2 {
 		t.rebuild(t.len())

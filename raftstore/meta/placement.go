@@ -100,7 +100,7 @@ func (s *State) SurplusRemoval(id ident.GroupID) *Assign {
 	if g == nil || len(g.replicas) <= int(s.Members.replicas) {
 		return nil
 	}
-	return &Assign{Group: id, Before: g.replicas, After: rank(id, g.replicas)[:len(g.replicas)-1]}
+	return &Assign{Group: id, Before: g.replicas, After: s.Members.rank(id, g.replicas)[:len(g.replicas)-1]}
 }
 
 func sortGroups(l []ident.GroupID) {

@@ -52,6 +52,7 @@ const (
 	recordBallot       = 130
 	recordMachineEntry = 140
 	recordHostEntry    = 141
+	recordPreference   = 145
 )
 
 // WriteTo writes a snapshot. Equal States give equal bytes.
@@ -136,6 +137,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	for _, id := range ids {
 		if bytes := s.quotas[id]; bytes > 0 {
 			e.record(recordQuota, (&SetQuota{id, bytes}).code)
+		}
+		if nodes := s.Members.preferred[id]; len(nodes) > 0 {
+			e.record(recordPreference, (&Prefer{id, nodes}).code)
 		}
 	}
 }
@@ -404,6 +408,10 @@ func (b *builder) take(typ byte, c *coder) error {
 		if c.err == nil && !b.s.Objects.known.add(o) {
 			c.fail("object %d, %s, is out of order or listed twice", o.Number, o.ID)
 		}
+	case recordPreference:
+		var p Prefer
+		p.code(c)
+		b.s.Members.prefer(&p)
 	case recordQuota:
 		var q SetQuota
 		q.code(c)

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -85,6 +86,7 @@ func (s *State) Apply(index uint64, b []byte) Result {
 func (s *State) Clone() *State {
 	c := *s
 	c.Members.nodes = cloneMap(s.Members.nodes)
+	c.Members.preferred = maps.Clone(s.Members.preferred)
 	c.Disks.byID = cloneMap(s.Disks.byID)
 	c.Pins.byID = cloneMap(s.Pins.byID)
 	c.deleted = cloneMap(s.deleted)

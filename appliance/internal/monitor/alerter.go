@@ -32,6 +32,8 @@ type Alerter struct {
 	rules  []alerts.Rule
 	Sender *alerts.Sender
 
+	OverdueScrubs func() map[string]string // see alerts.Facts; set before Start
+
 	histories map[counters]*alerts.History // used only by the goroutine, like the next two fields
 	ends      map[string]time.Time         // expiry times of certificates, by file
 	looked    time.Time                    // when the certificates were last checked
@@ -144,6 +146,9 @@ func (a *Alerter) facts(now time.Time) *alerts.Facts {
 	}
 	if space, err := spaceOf(a.proc.Config.Data); err == nil {
 		f.Space[a.proc.Config.Data] = space
+	}
+	if a.OverdueScrubs != nil {
+		f.Scrubs = a.OverdueScrubs()
 	}
 	f.Certificates = a.certificates(now)
 	a.mu.Lock()

@@ -27,13 +27,14 @@ const scrubTimeout = 7 * 24 * time.Hour
 // Scrubber has the gateway and the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica
 // can repair. It also watches the results of the nodes' scheduled scrubs.
 type Scrubber struct {
-	proc    *daemon.Process
-	cluster *cluster.Client
-	groups  Groups
-	clones  Clones
-	alerts  Alerts
-	volumes *volumeChecker
-	watch   *scrubWatch // nil at a provider node, and if replication is off
+	proc      *daemon.Process
+	cluster   *cluster.Client
+	groups    Groups
+	clones    Clones
+	alerts    Alerts
+	volumes   *volumeChecker
+	scheduler *scheduler
+	watch     *scrubWatch // nil at a provider node, and if replication is off
 }
 
 // Alerts raises the alert for damage at a subject, or clears it if text is empty.
@@ -54,8 +55,9 @@ type Clones interface {
 
 // New returns a Scrubber that reports unrepaired damage to alerts.
 func New(p *daemon.Process, c *cluster.Client, groups Groups, clones Clones, alerts Alerts) *Scrubber {
-	return &Scrubber{proc: p, cluster: c, groups: groups, clones: clones, alerts: alerts,
-		volumes: &volumeChecker{groups: groups, alerts: alerts, damaged: make(map[ident.VolumeID]damagedVolume)}}
+	volumes := &volumeChecker{groups: groups, alerts: alerts, damaged: make(map[ident.VolumeID]damagedVolume)}
+	return &Scrubber{proc: p, cluster: c, groups: groups, clones: clones, alerts: alerts, volumes: volumes,
+		scheduler: &scheduler{volumes: volumes, every: time.Duration(p.Config.ScrubEvery), known: map[ident.GroupID]schedule{}}}
 }
 
 // Scrub implements admin.Scrubber.

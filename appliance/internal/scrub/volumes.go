@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -15,7 +13,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/ratelimit"
@@ -25,7 +22,6 @@ const (
 	damagePollEvery  = 5 * time.Second
 	recheckTime      = time.Second // per volume and poll
 	scheduleEveryMax = time.Minute // between checks whether a scrub is due
-	scheduledRate    = 32 << 20    // bytes per second
 	lostRangesMax    = 1024        // per volume in a result
 )
 
@@ -112,15 +108,12 @@ func (c *volumeChecker) scrub(ctx context.Context, g *group.Group, bytesPerSecon
 	err = g.WhileOpen(ctx, func(ctx context.Context) error {
 		defer publishRepairs(g)
 		for _, v := range g.Path.Volumes() {
-			r, err := scrubVolume(ctx, v, bytesPerSecond, report)
+			r, err := c.scrubVolume(ctx, g, v, 0, bytesPerSecond, report)
 			if errors.Is(err, target.ErrClosed) { // it was deleted or moved meanwhile
 				continue
 			}
 			if err != nil {
 				return err
-			}
-			if c.publishDamage(g, v, 0); len(r.Lost) == 0 { // an earlier process may have raised the alert
-				c.alerts.SetMismatch(alertSubject(v.Name()), "")
 			}
 			out = append(out, r)
 		}
@@ -129,10 +122,11 @@ func (c *volumeChecker) scrub(ctx context.Context, g *group.Group, bytesPerSecon
 	return out, err
 }
 
-func scrubVolume(ctx context.Context, v *intercept.Volume, bytesPerSecond int64, report func(api.Progress)) (api.ScrubVolume, error) {
+// scrubVolume reads a volume from the offset from on. The part before it must have had no damage.
+func (c *volumeChecker) scrubVolume(ctx context.Context, g *group.Group, v *intercept.Volume, from, bytesPerSecond int64, report func(api.Progress)) (api.ScrubVolume, error) {
 	out := api.ScrubVolume{Volume: v.Name(), VolumeID: v.ID().String()}
 	limiter := ratelimit.New(bytesPerSecond)
-	err := v.Scrub(func(n, end int64) error {
+	err := v.Scrub(from, func(n, end int64) error {
 		out.Bytes += n
 		report(api.Progress{What: "reading volume " + v.Name(), Done: end, Total: v.Size(), Unit: "bytes"})
 		return limiter.Wait(ctx, n)
@@ -147,6 +141,9 @@ func scrubVolume(ctx context.Context, v *intercept.Volume, bytesPerSecond int64,
 		out.Lost = append(out.Lost, api.Range{Off: r.Off, Len: r.Len})
 	}
 	out.LostFiles = filesIn(ctx, v, lost)
+	if c.publishDamage(g, v, 0); len(lost) == 0 { // an earlier process may have raised the alert
+		c.alerts.SetMismatch(alertSubject(v.Name()), "")
+	}
 	return out, ctx.Err()
 }
 
@@ -168,36 +165,4 @@ func filesIn(ctx context.Context, v *intercept.Volume, ranges []target.Range) []
 		})
 	}
 	return slices.Sorted(maps.Keys(paths))
-}
-
-// schedule is the content of the file scrub.json in a group's directory.
-type schedule struct {
-	Due time.Time `json:"due"`
-}
-
-// scrubDue scrubs the groups whose scrub is due, one after the other, and schedules the next one after the interval every.
-func (c *volumeChecker) scrubDue(ctx context.Context, every time.Duration) {
-	for _, g := range c.groups.ByID() {
-		path := filepath.Join(g.Home.Dir(), "scrub.json")
-		var s schedule
-		now := time.Now()
-		switch err := durable.ReadJSON(path, 4096, &s); {
-		case err != nil || s.Due.After(now.Add(every)): // groups that start together are not scrubbed together
-			s.Due = now.Add(rand.N(every))
-		case s.Due.After(now):
-			continue
-		default:
-			if _, err := c.scrub(ctx, g, scheduledRate, func(api.Progress) {}); ctx.Err() != nil {
-				return
-			} else if errors.Is(err, context.Canceled) || errors.Is(err, api.ErrUnavailable) {
-				continue // the group is closing
-			} else if err != nil {
-				g.Event("error", "scrub.failed", "the volumes of group "+g.Name+" were not scrubbed: "+err.Error())
-			}
-			s.Due = time.Now().Add(every)
-		}
-		if err := g.WhileOpen(ctx, func(context.Context) error { return g.Proc.Files.ReplaceJSON(path, s) }); err != nil {
-			g.Proc.Log.Debug("the time of the next scrub is not recorded", "group", g.Name, "error", err)
-		}
-	}
 }

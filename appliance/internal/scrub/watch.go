@@ -41,8 +41,8 @@ const (
 // Start begins to watch the gateway's volumes and the results of the nodes' scrubs, and schedules the scrubs of the volumes.
 func (s *Scrubber) Start() {
 	s.proc.Closers.Every("damage to the volumes", damagePollEvery, s.volumes.poll)
-	if every := time.Duration(s.proc.Config.ScrubEvery); every > 0 {
-		s.proc.Closers.Every("scrubs of the volumes", min(every, scheduleEveryMax), func(ctx context.Context) { s.volumes.scrubDue(ctx, every) })
+	if every := s.scheduler.every; every > 0 {
+		s.proc.Closers.Every("scrubs of the volumes", min(every, scheduleEveryMax), s.scheduler.scrubDue)
 	}
 	if s.proc.Config.Replication {
 		s.watch = &scrubWatch{s: s, handled: map[string]handledScrub{}}

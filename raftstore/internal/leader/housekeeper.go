@@ -65,6 +65,7 @@ func (h *Housekeeper) releasable(g meta.Group, nodes map[string]string) uint64 {
 func (h *Housekeeper) Run(ctx context.Context) {
 	defer h.objects.Start(ctx)()
 	locks, walks := &lockClock{}, retentionScans{}
+	space := spaceBalancer{report: h.currentReport, moving: time.Now()} // the previous leader may just have ended a move
 	for backoff.Sleep(ctx, RoundInterval) == nil {
 		h.membership.Maintain(ctx)
 		if err := h.prune(ctx, walks); err != nil {
@@ -74,6 +75,10 @@ func (h *Housekeeper) Run(ctx context.Context) {
 			return append(locks.tick(s, time.Now(), h.reports.Stored), defaultRuleUpgrades(s, h.reports.Last)...)
 		})
 		cmds = append(cmds, h.moves()...)
+		if p := consensus.View(h.raft, func(s *meta.State) *meta.Prefer { return space.plan(s, time.Now()) }); p != nil {
+			h.log.Info("moving a replica off a node that is short of space", "group", p.Group, "nodes", p.Nodes)
+			cmds = append(cmds, p)
+		}
 		cmds = append(cmds, h.objects.MarkObjects()...)
 		if drop := h.reports.TakeOrphans(); len(drop.Packs) > 0 {
 			cmds = append(cmds, drop)
@@ -88,6 +93,13 @@ func (h *Housekeeper) Run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+func (h *Housekeeper) currentReport(nodeID string) members.Report {
+	if !h.reports.IsReachable(nodeID) {
+		return members.Report{}
+	}
+	return h.reports.Last(nodeID)
 }
 
 // prune deletes expired and lost points and releases wire packs, in at most prunesPerRound Raft entries.

@@ -88,12 +88,7 @@ func (s *Store) BucketUse() *BucketUse {
 	}
 	u := &BucketUse{Stats: s.bucket.Stats(), Address: s.bucket.Config().Address, BucketErr: s.BucketErr()}
 	u.Waiting, u.Untold = s.Copies.LocalBytes(), s.Copies.PendingManifests()
-	s.raft.Read(func(st *meta.State) {
-		for _, o := range st.Objects.All() {
-			u.Objects++
-			u.Bytes += int64(o.Size)
-		}
-	})
+	s.raft.Read(func(st *meta.State) { u.Objects, u.Bytes = st.Objects.Usage() })
 	return u
 }
 

@@ -18,6 +18,7 @@ type Facts struct {
 	Status       api.Status
 	Lag          map[string]api.Lag // by group
 	Mismatch     map[string]string  // description of a content mismatch, by group or node
+	Scrubs       map[string]string  // why a scheduled scrub is overdue, by what it reads
 	Certificates map[string]time.Time
 	Space        map[string]Space  // by directory
 	Scrambled    map[string]Rise   // by volume
@@ -76,6 +77,9 @@ func Evaluate(f *Facts) (out []Observation) {
 	health := observeGroupHealth(&f.Status, out)
 	if len(health) == 0 {
 		health = append(health, observeHealth(&f.Status, out))
+	}
+	for what, why := range f.Scrubs { // they explain no degraded health
+		see(api.RuleScrubOverdue, what, 1, "remove the cause, or raise the setting scrub_every", "the scrub of %s is overdue, so damage may go unnoticed: %s", what, why)
 	}
 	return slices.Concat(out, health, observePlans(&f.Status)) // a plan's alert explains no degraded health
 }

@@ -83,6 +83,7 @@ var defaults = []Rule{
 	{RuleUnprotected, "warning", 0, 0, "", 5 * time.Minute, "a group was cut over or failed over and is not protected again, is not replicated, or is in a first sync", ""},
 	{RuleStandbyMissing, "warning", 0, 0, "", 5 * time.Minute, "a volume that should have a standby disk has none", ""},
 	{RuleSchedule, "warning", 0, 0, "", 5 * time.Minute, "a snapshot schedule cannot create its snapshot", ""},
+	{api.RuleScrubOverdue, "warning", 0, 0, "", 10 * time.Minute, "a scheduled scrub has failed, or has not finished within scrub_every", ""},
 	{api.RulePlanNotReady, "warning", 0, 0, "", 0, "the latest check of a recovery plan has found a problem", ""},
 	{api.RuleDrillFailed, "error", 0, 0, "", 0, "the last drill of a recovery plan has failed, or has missed its objective", ""},
 	{api.RuleDrillOverdue, "warning", 3600, 0, "seconds", 0, "how long a scheduled drill has been due without starting", ""},

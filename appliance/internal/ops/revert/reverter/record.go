@@ -2,6 +2,7 @@ package reverter
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 const (
 	recordName  = "revert.json"
+	markerName  = "revert.used" // says that the record must exist
 	patchPrefix = "revert-patch-"
 )
 
@@ -32,19 +34,39 @@ type record struct {
 
 func recordFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, recordName)) }
 
-// loadRecord returns the record in dir, or the zero record if there is none.
+// loadRecord returns the record in dir, or the zero record if there never was one.
 func loadRecord(files durable.Files, dir string, repaired func(text string)) (rec record, err error) {
 	object, err := recordFile(dir).Load(files, repaired)
 	if err == nil {
+		mark(files, dir)
 		err = recordFile(dir).Decode(object, &rec)
 	} else if errors.Is(err, os.ErrNotExist) {
 		err = nil
+		if marked(dir) {
+			err = fmt.Errorf("%s %w: both of its files are missing", recordFile(dir), recordfile.ErrDamaged)
+		}
 	}
 	return rec, err
 }
 
 func (rec record) store(files durable.Files, dir string) error {
-	return recordFile(dir).Write(files, rec)
+	if err := recordFile(dir).Write(files, rec); err != nil {
+		return err
+	}
+	mark(files, dir)
+	return nil
+}
+
+func marked(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, markerName))
+	return err == nil
+}
+
+// mark creates the marker. After a failure, such as on a full disk, the next load or store tries again.
+func mark(files durable.Files, dir string) {
+	if !marked(dir) {
+		_ = files.Replace(filepath.Join(dir, markerName), []byte("This group is not opened without "+recordName+".\n"))
+	}
 }
 
 // sweep removes the patches in dir that rec does not need. A patch that cannot be removed only uses space until the next sweep.

@@ -58,8 +58,8 @@ type Reverter struct {
 func Open(opt Options) (*Reverter, error) {
 	rec, err := loadRecord(opt.Files, opt.Dir, func(text string) { opt.Event("warning", "group.repaired", text) })
 	if err != nil {
-		return nil, api.Advise(err, "remove %s and its backup, and restart the gateway. If a revert was running, the volumes hold only part of it, "+
-			"so repeat the revert before hosts attach", recordFile(opt.Dir))
+		return nil, api.Advise(err, "remove %s, its backup and the file %s beside it, and restart the gateway. If a revert was running, the volumes hold only part of it, "+
+			"so repeat the revert before hosts attach", recordFile(opt.Dir), markerName)
 	}
 	for _, v := range opt.Group.Volumes() {
 		if !slices.Contains(rec.Recreating, v.ID()) {
