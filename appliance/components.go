@@ -124,5 +124,6 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.machines.Home = s.vms.Home
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)
+	s.alerting.OverdueScrubs = func() map[string]string { return s.scrubber.Overdue(s.clusterNode.Raft) }
 	return s
 }
