@@ -80,13 +80,14 @@ func TestGatewayScrubResumes(t *testing.T) {
 	c.Volumes, c.Replication = []config.Volume{{Name: "v", Size: 8 << 20, BlockSize: 512}}, false
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
-	put(t, s, "v", blockOf(1), 0)
+	put(t, s, "v", blockOf(1), 2<<20) // a start reads the first blocks to find a file system
 	put(t, s, "v", blockOf(1), 6<<20)
-	base, err := os.OpenFile(damageBase(t, s, "v"), os.O_WRONLY, 0)
+	base, err := os.OpenFile(destaged(t, s, "v"), os.O_WRONLY, 0)
 	ok(nil, err)
 	defer base.Close()
 	path, id := filepath.Join(s.main().Home.Dir(), "scrub.json"), s.main().Path.Volumes()[0].ID()
 	stop(t, s)
+	ok(base.WriteAt([]byte{0xff}, 2<<20))
 	ok(base.WriteAt([]byte{0xff}, 6<<20))
 	ok(nil, os.WriteFile(path, fmt.Appendf(nil, `{"due": "2020-01-01T00:00:00Z", "volume": %q, "offset": %d}`, id, 4<<20), 0o600))
 
