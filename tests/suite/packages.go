@@ -27,7 +27,7 @@ type Package struct {
 // detector would see no product code.
 func (p *Package) External() bool {
 	return p.Path == "tests/system" || p.Path == "tests/operator" || p.Path == "tests/administrator" || p.Path == "tests/browser" || p.Path == "tests/lint" ||
-		p.Path == "tests/packaged"
+		p.Path == "tests/packaged" || p.Path == "tests/follow"
 }
 
 // Race reports whether a test of the package runs with the race detector in the tier.

@@ -61,6 +61,9 @@ type sighting struct {
 
 // follow runs passes until ctx is done.
 func (s *Service) follow(ctx context.Context) {
+	asking, cancel := context.WithTimeout(ctx, guardCallTimeout)
+	_, _ = s.groups.Cluster.Refresh(asking) // a stored guard may be outdated, so it acts alone only if the cluster does not answer
+	cancel()
 	for wait := adoptionPoll; backoff.Sleep(ctx, wait) == nil; {
 		var changes map[ident.GroupID]sighting
 		if s.locked(func() error { changes = s.compare(ctx); return nil }) != nil {

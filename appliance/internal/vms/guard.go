@@ -72,7 +72,7 @@ func (s *Service) keepGuard(ctx context.Context, machine string, g guard) (vm.Ru
 		cancel()
 	}
 	switch {
-	case errors.Is(unknown, api.ErrNotFound), unknown == nil && m.GetLive() == nil:
+	case errors.Is(unknown, api.ErrNotFound), unknown == nil && (m.GetLive() == nil || !has && !failedOver(m)):
 		return vm.InTransit, s.endGuard(ctx, machine, m.GetHome().GetGateway() == s.proc.CertName)
 	case unknown == nil:
 		g.Replaced = isLiveCopy(m, s.proc.CertName, d.Disks)
