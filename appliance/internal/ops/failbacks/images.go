@@ -146,13 +146,13 @@ func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error
 	if err := vmrestore.Release(ctx, targetOf(p.Domain)); err != nil {
 		return err
 	}
-	if err := s.VMs.AllowStart(ctx, p.Machine); err != nil || !run {
-		return err
-	}
 	if p.Domain.Create && p.Domain.Autostart {
 		if err := domainOf(p.Domain).SetAutostart(ctx, true); err != nil {
 			return err
 		}
+	}
+	if err := s.VMs.AllowStart(ctx, p.Machine); err != nil || !run {
+		return err
 	}
 	return domainOf(p.Domain).Start(ctx)
 }

@@ -79,7 +79,7 @@ func (n nodeTasks) grant(ctx context.Context, group, gateway string, allow bool)
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
 	_, err = rpc.NewRightsClient(n.Cluster.Conn).Grant(ctx, &rpc.GrantRequest{Group: id.UUID[:], Gateway: gateway, Withdraw: !allow})
-	if !allow && errors.Is(err, rpc.ErrUnknown) {
+	if !allow && errors.Is(err, rpc.ErrUnknown) || allow && errors.Is(err, rpc.ErrInUse) { // it has no right, or still counts as the owner
 		return nil
 	}
 	return apierr.FromCluster(err)
