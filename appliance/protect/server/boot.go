@@ -120,7 +120,7 @@ func (p copyPlan) nameWarnings(h host.Host, disks []host.Disk) (warnings []strin
 	for _, m := range h.CardMentions() {
 		at := host.Position(m.Name)
 		inPlace := at >= 0 && at < len(cards) && cards[at].Name == m.Name
-		if !(inPlace && h.KeepsKernelNames()) && !p.preparation.Names(m.Name) {
+		if (!inPlace || !h.KeepsKernelNames()) && !p.preparation.Names(m.Name) {
 			warn(m, "the interface ", "Match the interface by its MAC address, which the copy keeps.")
 			break
 		}

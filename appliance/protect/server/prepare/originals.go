@@ -95,7 +95,7 @@ func restoreOriginals(h host.Host) (restored []string, err error) {
 		if record == "" || h.RebuildHazard(host.Image{Path: image}) != "" {
 			continue
 		}
-		if err := os.Rename(h.Path(originalOf(image)), h.Path(image)); err != nil {
+		if err := durable.Rename(h.Path(originalOf(image)), h.Path(image)); err != nil {
 			return restored, err
 		}
 		if err := syncBoot(h); err != nil {

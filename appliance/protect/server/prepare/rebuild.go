@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -191,7 +192,7 @@ func (r *rebuild) install() error {
 	if err != nil || now.Size() != r.oldInfo.Size() || !now.ModTime().Equal(r.oldInfo.ModTime()) {
 		return fmt.Errorf("%w: another program has changed the file meanwhile", api.ErrConflict)
 	}
-	if err := os.Rename(h.Path(r.built), h.Path(r.Path)); err != nil {
+	if err := durable.Rename(h.Path(r.built), h.Path(r.Path)); err != nil {
 		return err
 	}
 	return syncBoot(h)

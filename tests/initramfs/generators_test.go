@@ -1,4 +1,4 @@
-package prepare
+package initramfs
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/appliance/protect/server/prepare"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
@@ -26,9 +27,9 @@ func TestMain(m *testing.M) {
 	disks := []host.Disk{{Device: "nvme0n1", ID: "eui.1"}}
 	switch os.Args[0] {
 	case "/apply":
-		report(Apply(context.Background(), host.Host{}, disks, io.Discard))
+		report(prepare.Apply(context.Background(), host.Host{}, disks, io.Discard))
 	case "/undo":
-		report(Undo(context.Background(), host.Host{}, disks))
+		report(prepare.Undo(context.Background(), host.Host{}, disks))
 	}
 	os.Exit(m.Run())
 }
@@ -111,7 +112,7 @@ func TestRealGenerators(t *testing.T) {
 }
 
 func (g generator) test(c chroot) {
-	const succeeded = "error: <nil>"
+	const succeeded, rulesFile = "error: <nil>", "/etc/udev/rules.d/61-weir-copy.rules"
 	c.sh(g.install + "\n: >/hook; k=$old; " + g.build + "; chmod 600 /boot/initrd.img-$old; cp /boot/initrd.img-$old /first")
 	unchanged := func(script string, want ...string) {
 		c.t.Helper()
