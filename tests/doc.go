@@ -10,6 +10,7 @@
 //	administrator/
 //	            applies random libvirt commands to a protected VM, and checks every recovery point
 //	follow/     moves a protected VM between two hosts, and checks that its protection follows
+//	initramfs/  prepares a server with the real initramfs-tools and dracut, in a chroot
 //	browser/    checks the web pages in Chromium
 //	bench/      measures Weir beside other servers; `make bench` runs it
 //	harness/    starts and stops the real binary, and builds test networks
