@@ -59,7 +59,8 @@ func (s *Shipper) packStaged(ctx context.Context, term uint64, ledger intercept.
 		c.Time = at.UnixNano()
 		p.addUnchanged(c, head)
 	}
-	s.pack(ctx, h, p, term, volumes, ledger.Committed, ledger.States)
+	// The ledger lacks the staging volumes that another gateway has left.
+	s.pack(ctx, h, p, term, volumes, ledger.Committed, statesOf(&chain.Commit{Volumes: head}))
 	return nil
 }
 

@@ -316,7 +316,7 @@ func TestWithoutCopyDamageSweep(t *testing.T) {
 func TestRestoreHashesOnly(t *testing.T) {
 	r := newVMRig(t)
 	r.overwrite(0, 100_000, 16)
-	r.stage(vmDiskBytes) // the new gateway must ignore this
+	r.stage(vmDiskBytes) // the new gateway inherits this staging volume
 	opt := RestoreOptions{Group: r.group.ID(), Provider: r.store, Content: r.store, Gateway: ident.NewUUID(), Dir: t.TempDir(), HashesOnly: true,
 		Intercept: intercept.Options{LogBudget: 1 << 20}}
 	r.close()
@@ -325,6 +325,7 @@ func TestRestoreHashesOnly(t *testing.T) {
 	r.must(errors.Join(err, r.open(intercept.Open)))
 	r.awaitEviction()
 	r.start()
+	r.stage(50_000)
 	if sent := r.settle(); filled.Fetched > 0 || sent > 100_000 {
 		t.Errorf("%d bytes were fetched, and %d sent", filled.Fetched, sent)
 	}

@@ -10,9 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/wire"
 )
@@ -47,19 +51,13 @@ func measureLocalCopy(ctx context.Context, o options) (string, error) {
 	return table.String(), nil
 }
 
-// prepareWorkload starts a VM, and mounts its disk through QEMU, so that QEMU tracks the writes as it would a guest's.
+// prepareWorkload starts a VM, and prepares the workload on a file system in the file fs.img.
 func (b *vmBench) prepareWorkload(ctx context.Context, open func(root, dir string) (*wire.Workload, error)) (*wire.Workload, error) {
-	disk := b.path("disk")
 	if _, err := b.startVM(ctx, "vm", "500G"); err != nil {
 		return nil, err
 	}
 	root, err := harness.Root()
-	err = errors.Join(err, os.WriteFile(disk, nil, 0o600),
-		b.monitor(ctx, "vm", "block-export-add", qmp.Args{"type": "fuse", "id": "host", "node-name": "disk", "mountpoint": disk, "writable": true}))
-	if err == nil {
-		err = b.mount(ctx, disk, wireSize)
-	}
-	if err != nil {
+	if err := cmp.Or(err, b.mount(ctx, b.path("fs.img"), wireSize)); err != nil {
 		return nil, err
 	}
 	load, err := open(root, b.path("mnt"))
@@ -74,6 +72,42 @@ func (b *vmBench) prepareWorkload(ctx context.Context, open func(root, dir strin
 	return load, err
 }
 
+// writeToVM writes the changed blocks of fs.img through QEMU, which tracks them as it would a guest's. written has their hashes.
+// The disk cannot stay exported, because a round needs QEMU's only NBD server.
+func (b *vmBench) writeToVM(ctx context.Context, written map[int64]uint64) (err error) {
+	place := client.Place{Network: "unix", Address: b.path("nbd"), Export: "disk"}
+	err = cmp.Or(b.monitor(ctx, "vm", "nbd-server-start", qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": place.Address}}}),
+		b.monitor(ctx, "vm", "block-export-add", qmp.Args{"type": "nbd", "id": "host", "node-name": "disk", "writable": true}))
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.monitor(ctx, "vm", "nbd-server-stop", nil)) }()
+	disk, err := client.Open(ctx, place)
+	if err != nil {
+		return err
+	}
+	defer disk.Close()
+	image, err := os.Open(b.path("fs.img"))
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+	buf := make([]byte, 64<<10)
+	for off := int64(0); err == nil; off += int64(len(buf)) {
+		if off, err = image.Seek(off, unix.SEEK_DATA); errors.Is(err, unix.ENXIO) {
+			return disk.Flush()
+		} else if err != nil {
+			return err
+		}
+		off -= off % int64(len(buf))
+		_, err = image.ReadAt(buf, off)
+		if hash := xxh3.Hash(buf); err == nil && hash != written[off] {
+			written[off], err = hash, disk.WriteAt(buf, off, false)
+		}
+	}
+	return err
+}
+
 // copyCost is the cost of one mode: KiB on the link, and MiB in the group's directory.
 type copyCost struct {
 	daemon               *harness.Daemon
@@ -81,6 +115,10 @@ type copyCost struct {
 }
 
 func (b *vmBench) runBothModes(ctx context.Context, load *wire.Workload) (full, none copyCost, err error) {
+	written := make(map[int64]uint64)
+	if err := b.writeToVM(ctx, written); err != nil {
+		return full, none, err
+	}
 	modes := map[string]*copyCost{api.LocalCopyFull: &full, api.LocalCopyNone: &none}
 	for mode, c := range modes {
 		if c.daemon, err = b.up(ctx, mode); err == nil {
@@ -94,7 +132,7 @@ func (b *vmBench) runBothModes(ctx context.Context, load *wire.Workload) (full, 
 	err = cmp.Or(err, awaitIdle(ctx, b.idle, full.daemon.PID())) // it scans its copy for the index
 	for _, step := range slices.DeleteFunc(steps, func(s string) bool { return s == wire.Incompressible || wire.IsUpdate(s) }) {
 		if err == nil {
-			err = cmp.Or(load.Run(ctx, step), full.round(ctx, step), none.round(ctx, step))
+			err = cmp.Or(load.Run(ctx, step), b.writeToVM(ctx, written), full.round(ctx, step), none.round(ctx, step))
 			fmt.Printf("after %s  %.0f  %.0f\n", step, full.sent, none.sent)
 		}
 	}

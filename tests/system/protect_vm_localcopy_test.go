@@ -51,7 +51,7 @@ func (p *protectedVM) checkRawDisk(snapshot string) {
 //
 //weir:full-only
 func TestVMWithoutLocalCopy(t *testing.T) {
-	const bulk, backlog = 144 << 20, (64 + 32) << 20 // the limit and one step
+	const bulk, backlog = 144 << 20, (64 + 32 + 1) << 20 // the limit, one step, and the other disk
 	ctx, c, address, standby := testContext(t, 15*time.Minute), &cluster{dir: t.TempDir()}, testenv.Address(t), t.TempDir()
 	certs := filepath.Join(c.dir, "certs")
 	run(t, ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
