@@ -176,6 +176,8 @@ func (v view) judge(out *api.MachineStatus, g api.Group, seen *rpc.GroupStatus) 
 		set(api.MachineFailedOver, cmp.Or(r.Reason, "it is protected at the standby site"), firstCommand(r.Action), "a gateway that can reach its disks")
 		if out.Kind == api.SourceVM {
 			out.Next, out.NextAt = "weir failback "+quotedSubject, out.Live.Where()
+		} else if out.Kind == "" { // it may be a protected machine whose gateway was lost before the upgrade
+			out.Reason += "; " + api.ProtectorAdvice
 		}
 	case g.Elsewhere != nil:
 		set(api.MachineMoved, r.Reason, firstCommand(r.Action), out.Live.Where())

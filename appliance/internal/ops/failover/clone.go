@@ -195,10 +195,16 @@ func (f *failover) firstCloneName() string { return "failover-" + f.plan.ID[:8] 
 // checkUnrecordedDisks refuses a fenced group that has the disks of a failover at this node, but no record for its term. The records may be
 // lost, or the cluster may have been recovered before it kept records of machines.
 func (f *failover) checkUnrecordedDisks() error {
+	live := f.group.GetMachine().GetLive()
+	if name := live.GetClone(); name != "" && describe.FailedOver(f.group) && !f.in.Force {
+		if _, present := f.site.describeClone(f.group, &cloneRecord{Name: name}); present {
+			return f.secondCopy(live)
+		}
+	}
 	if _, recorded := f.site.recordedLoss(f.group); recorded || f.in.Force || f.plan.State != api.FailoverFenced {
 		return nil
 	}
-	if live := f.group.GetMachine().GetLive(); live != nil {
+	if live != nil {
 		rec, err := f.site.released(f.group)
 		if len(rec.Disks) == 0 && slices.ContainsFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return !f.site.isStandby(d) }) {
 			return cmp.Or(err, f.secondCopy(live))

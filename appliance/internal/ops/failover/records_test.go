@@ -68,8 +68,9 @@ func TestLostRecordAffectsOnlyItsFailover(t *testing.T) {
 
 func TestUnrecordedCloneIsNotReplaced(t *testing.T) {
 	for name, forget := range map[string]func(*fakeSite){
-		"recovered without a record": func(s *fakeSite) { s.shop.Term, s.shop.Machine = s.shop.Term+1, nil },
-		"directory is lost":          func(s *fakeSite) { s.must(os.RemoveAll(s.records())) },
+		"recovered without a record":      func(s *fakeSite) { s.shop.Term, s.shop.Machine = s.shop.Term+1, nil },
+		"only the clone's record is lost": func(s *fakeSite) { s.must(recordAt(s.records(), cloneFile).Remove(s.proc.Files)) },
+		"directory is lost":               func(s *fakeSite) { s.must(os.RemoveAll(s.records())) },
 	} {
 		scenario(t, name, func(s *fakeSite) {
 			clone := s.succeeds(request{At: "good"}).Clone.Name

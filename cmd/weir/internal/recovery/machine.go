@@ -37,7 +37,8 @@ func MachineCommand() *cobra.Command {
 
 func showMachineList(p *output.Printer, list api.MachineList) {
 	if len(list.Items) == 0 {
-		render.Advice(p, "", api.Step("No machine is protected. To protect a VM, run on its host", "weir protect vm NAME"))
+		p.Line("No protected machine is known. A node knows a machine once its gateway and all nodes run release 0.4.0 or later.")
+		render.Advice(p, "", api.Step("To protect a VM, run on its host", "weir protect vm NAME"))
 	} else {
 		p.Row("MACHINE", "STATE", "PLACE", "WOULD LOSE", "COMPARED", "LAST DRILL")
 	}
