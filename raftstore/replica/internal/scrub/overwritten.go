@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
@@ -104,6 +105,9 @@ func adjacentRuns(frames []storepack.Ref) (runs [][]storepack.Ref) {
 func (s *Scrubber) checkInBucket(ctx context.Context, run []storepack.Ref) error {
 	if failed := s.outage.Load(); s.bucket == nil || failed != nil && time.Since(*failed) < outagePause {
 		return storepack.ErrUnreachable
+	}
+	if err := s.bucket.Err(); errors.Is(err, bucket.ErrUnavailable) || errors.Is(err, storepack.ErrUnreachable) {
+		return storepack.ErrUnreachable // the uploads find out when the bucket is back
 	}
 	limited, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
