@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect/remote"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -173,5 +174,30 @@ func TestGuideRestoreOfServer(t *testing.T) {
 	}
 	if s.undo(restored); !bytes.Equal(s.read(device), later) {
 		t.Error("the undo has not brought back the newest point")
+	}
+	if !testing.Short() {
+		s.rescueToBlockDevice(device, good)
+	}
+}
+
+// rescueToBlockDevice restores the server to a loop device on a file.
+func (s *site) rescueToBlockDevice(file string, want []byte) {
+	testenv.NeedRoot(s.t, "for a loop device")
+	losetup := func(args ...string) string {
+		out, err := harness.Run(s.t.Context(), append([]string{"losetup"}, args...)...)
+		s.must(err)
+		return strings.TrimSpace(out)
+	}
+	device := losetup("--find", "--show", "--sector-size", "4096", file)
+	defer losetup("--detach", device)
+	args := []string{"restore", "db", "--at", "before-upgrade", "--yes", "--disk", "sda=" + device}
+	s.refused(s.gateway, "sectors of 4096 bytes", args[1:]...)
+	losetup("--sector-size", "512", device)
+	mounted, err := os.OpenFile(device, os.O_EXCL, 0)
+	s.must(err)
+	s.refused(s.gateway, "unmount", args[1:]...)
+	s.must(mounted.Close())
+	if s.weir(args...); !bytes.Equal(s.read(file), want) {
+		s.t.Error("the device differs from the point")
 	}
 }

@@ -61,6 +61,9 @@ func (s Storage) Chain(ctx context.Context) (c Chain, unusable error) {
 			err = fmt.Errorf("it has more than %d backing images", chainMax)
 		}
 		if err != nil {
+			for _, declared := range s.backing[min(depth, len(s.backing)):] {
+				c.Backing = append(c.Backing, declared.path)
+			}
 			return c, err
 		}
 		if depth == 0 {

@@ -97,16 +97,19 @@ func (j *job) users(ctx context.Context) (users []user, err error) {
 	return users, err
 }
 
-// files returns the files on which a drive depends. Behind a missing or damaged image, there are none.
+// files returns the files on which a drive depends. Behind a missing or damaged image, only those in its definition count.
 func (u user) files(ctx context.Context) ([]string, error) {
 	if u.Format == "raw" {
 		return []string{u.Path}, nil
 	}
 	chain, err := u.Chain(ctx)
 	files := slices.Concat(chain.Own, chain.Backing)
-	if last := files[len(files)-1]; err != nil && errors.Is(unix.Faccessat(unix.AT_FDCWD, last, unix.R_OK, unix.AT_EACCESS), os.ErrPermission) {
+	denied := func(path string) bool {
+		return errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.R_OK, unix.AT_EACCESS), os.ErrPermission)
+	}
+	if i := slices.IndexFunc(files, denied); err != nil && i >= 0 {
 		return nil, api.Advise(fmt.Errorf("%w: the gateway may not read %s, so it is unknown whether VM %s depends on an image that would be restored",
-			api.ErrConflict, last, u.domain), accessAdvice)
+			api.ErrConflict, files[i], u.domain), accessAdvice)
 	}
 	return files, ctx.Err()
 }
