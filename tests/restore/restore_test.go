@@ -55,6 +55,7 @@ func TestGuideRestore(t *testing.T) {
 	s.want("web", good)
 	s.Start()
 	s.wantNewest("good")
+	s.weir("snapshot", "create", "web-hda@running") // the last round may have ended before the start
 	r.Await("protect list", 0)
 	if v, err := s.gateway.Client.Volume(t.Context(), "web-hda"); err != nil || v.Scrambled != 0 {
 		t.Errorf("the restore counts as %d encrypted bytes: %v", v.Scrambled, err)
