@@ -61,11 +61,7 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 func (s *Reader) checkExport(in *api.Export) error {
 	switch {
 	case in.Format == "":
-		format, err := export.FormatOf(in.File)
-		if err != nil {
-			return err
-		}
-		in.Format = format
+		in.Format, _ = export.FormatOf(in.File) // the result names the format
 	case in.Format != "raw" && in.Format != "qcow2":
 		return fmt.Errorf("%w: format %q is neither raw nor qcow2", api.ErrInvalid, in.Format)
 	}

@@ -1,21 +1,18 @@
 package export
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
-
-	"github.com/weirstor/weir/admin/api"
 )
 
-// FormatOf returns the format for a file whose format was not stated. It refuses a name that promises a format which Weir does not write.
-func FormatOf(file string) (string, error) {
-	switch extension := strings.ToLower(filepath.Ext(file)); extension {
+// FormatOf returns the format for a file whose format was not stated. misleading reports that its name suggests a format which Weir
+// does not write.
+func FormatOf(file string) (format string, misleading bool) {
+	switch strings.ToLower(filepath.Ext(file)) {
 	case ".qcow2":
-		return "qcow2", nil
+		return "qcow2", false
 	case ".qcow", ".qed", ".vdi", ".vhd", ".vhdx", ".vmdk":
-		return "", api.Advise(fmt.Errorf("%w: Weir writes raw and qcow2 images, and no %s files", api.ErrInvalid, extension),
-			"export a raw image and convert it with qemu-img; for a raw image with this name, add --format raw")
+		return "raw", true
 	}
-	return "raw", nil
+	return "raw", false
 }

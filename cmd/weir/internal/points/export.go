@@ -37,8 +37,10 @@ func exportCommand(r *cli.Remote) *cobra.Command {
 				return fmt.Errorf("%w: --salvage cannot be combined with --job", exit.ErrUsage)
 			}
 			if !c.Flag("format").Changed {
-				if format, err = export.FormatOf(args[1]); err != nil {
-					return err
+				var misleading bool
+				format, misleading = export.FormatOf(args[1])
+				if misleading && !r.JSON {
+					fmt.Fprintln(c.ErrOrStderr(), "warning: the file will be a raw image despite its name; convert it with qemu-img if you need another format")
 				}
 			}
 			if job {
