@@ -63,6 +63,13 @@ func TestGuideFromThePackage(t *testing.T) {
 	standby.await("weir status | grep unreachable")
 	next("failover")
 	standby.inGuest("$(virsh list --name)", "echo away >>/history; cat /history", "first\nrestored\naway\n")
+
+	source.run("ip link set eth0 up; ip route add default dev eth0; systemctl restart weir-gateway")
+	next("failback")
+	next("--yes")
+	source.inGuest("db", "cat /history", "first\nrestored\naway\n")
+	standby.await("weir recovery check site")
+	next("recovery check")
 }
 
 // inGuest waits for the agent of a domain, runs a script in the guest, and syncs. The script must print want, if that is given.
