@@ -4,7 +4,7 @@ package api
 type Export struct {
 	Volume string `json:"volume"`
 	File   string `json:"file" doc:"absolute path of a new file at the daemon's machine, outside its data directory"`
-	Format string `json:"format,omitempty" enum:"raw,qcow2" doc:"raw when absent: sparse where the volume is zero"`
+	Format string `json:"format,omitempty" enum:"raw,qcow2" doc:"absent: qcow2 for a name that ends in .qcow2, otherwise raw"`
 }
 
 // Exported describes a completed image.
