@@ -232,7 +232,9 @@ func (p *pass) visitHeld(ctx context.Context, g *rpc.GroupStatus) sighting {
 	if here.State == vm.InTransit && n.Libvirt != "" && m.SightingBy(p.self).GetState() == rpc.SightingLeft {
 		return p.unchanged(g) // a host that was emptied is often shut down next
 	}
-	state, clones := holderSighting(m, p.self, here.State, p.hasUnsent(machine))
+	open := p.held(g)
+	stalled := open != nil && open.Path.Stalled() // its rounds need content that a VM that has left cannot supply
+	state, clones := holderSighting(m, p.self, here.State, p.hasUnsent(machine) && !stalled)
 	n.Clones = clones
 	if state != rpc.SightingLeft { // they would make the record large
 		n.Settings.Group.Expiries = nil
