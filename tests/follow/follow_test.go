@@ -262,3 +262,21 @@ func TestNoCutoverOfVanishedQEMU(t *testing.T) {
 	plain.Start()
 	s.weir(s.b.gateway, "migrate", "cutover", "db")
 }
+
+//weir:full-only
+func TestSuspectPointsStayMarked(t *testing.T) {
+	s := newSite(t)
+	s.join()
+	image, err := os.OpenFile(s.image, os.O_WRONLY, 0)
+	s.must(err)
+	s.content[0]++
+	_, err = image.Write(s.content[:1]) // QEMU does not track this write
+	s.must(errors.Join(err, image.Close()))
+	s.refused(s.a.gateway, "differ", "verify", "--group", "web")
+	s.checkProtected(s.a)
+	s.migrate(s.a, s.b, false)
+	s.checkAdopted(s.b)
+	if out := s.weir(s.node, "snapshot", "list", "web-vda"); !strings.Contains(out, "suspect") {
+		t.Errorf("no point is marked after the adoption:\n%s", out)
+	}
+}

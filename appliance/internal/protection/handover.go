@@ -26,6 +26,26 @@ func (s *Service) InheritStandby(name string, in api.ProtectionStandby) error {
 	return m.change(func(r *record) { r.Standby, r.HadStandby = &in, had })
 }
 
+// InheritSuspect takes over the cluster's marks of suspect points, which the first round of a restored group would otherwise replace.
+func (s *Service) InheritSuspect(ctx context.Context, name string) error {
+	entry, err := s.groups.Entry(name)
+	if err != nil {
+		return err
+	}
+	m, err := s.find(name)
+	if err != nil || m.stored.Load().First != 0 {
+		return err
+	}
+	id := m.path.ID()
+	spans := entry.Home.Cluster.SuspectPoints(ctx, id.UUID[:])
+	if len(spans) == 0 {
+		return nil
+	}
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	return m.changeChecksLocked(func(c *checkRecord) { c.Suspect, c.Verified = spans, true }) // the former gateway has raised the alert
+}
+
 // EndedBeforeRestore reports whether the latest restore of a group has replaced a copy whose protection had ended.
 func (s *Service) EndedBeforeRestore(home *group.Home) bool {
 	branches := home.Branches()

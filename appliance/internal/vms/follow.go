@@ -255,6 +255,9 @@ func (p *pass) visitRestored(ctx context.Context, g *rpc.GroupStatus) sighting {
 	start := startOf(api.VMProtect{Every: was.Every, CompareEvery: was.CompareEvery, Reuse: true})
 	start.Kind = m.GetKind()
 	_, err := p.protections.StartProtection(ctx, machine, start)
+	if err == nil {
+		err = p.protections.InheritSuspect(ctx, machine)
+	}
 	if err == nil && was.Standby != nil {
 		err = p.protections.InheritStandby(machine, *was.Standby)
 	}

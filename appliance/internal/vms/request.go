@@ -138,6 +138,9 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 		<-old.done
 	}
 	p, err := s.protections.StartProtection(ctx, machine, start)
+	if err == nil && in.Reuse {
+		err = s.protections.InheritSuspect(ctx, machine)
+	}
 	if err == nil {
 		err = store(s, machine, recordName, r)
 	}

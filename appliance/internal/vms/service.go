@@ -22,6 +22,7 @@ type Protections interface {
 	protect.Target
 	CheckSettings(in api.ProtectionStart) error
 	EndedBeforeRestore(home *group.Home) bool
+	InheritSuspect(ctx context.Context, machine string) error
 	InheritStandby(machine string, in api.ProtectionStandby) error
 	Identities() map[string]string
 	SetProtectionStandby(machine string, in api.ProtectionStandby) (api.Protection, error)
