@@ -117,3 +117,14 @@ func TestPositionAndOverdue(t *testing.T) {
 		t.Errorf("20 TB take %v", took)
 	}
 }
+
+// The file is one that release 0.4.0 stores.
+func TestStoredPosition(t *testing.T) {
+	const stored = `{"due":1,"position":{"pack":7,"disk":"01000000-0000-0000-0000-000000000000","block":9,"disks_failed":1},"failure":"cut off"}`
+	path := filepath.Join(t.TempDir(), "scrubs")
+	err := os.WriteFile(path, []byte(stored), 0o600)
+	s := openSchedule(path, time.Hour, time.Now, slog.New(slog.DiscardHandler))
+	if s.position != (replica.ScrubPosition{Pack: 7, Disk: ident.UUID{1}, Block: 9, DisksFailed: 1}) || s.failure != "cut off" {
+		t.Errorf("position %+v, failure %q: %v", s.position, s.failure, err)
+	}
+}
