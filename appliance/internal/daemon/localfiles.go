@@ -20,7 +20,7 @@ var localFiles = []string{
 
 	"import-*", ".weir-doctor-*", // temporary files
 	"groups/*/accept-loss", "groups/*/start-empty", "access/start-empty", // created by the administrator for one start
-	"vms/*/lock", "vms/*/frozen", // refer to processes on this machine
+	"vms/*/lock", "vms/*/frozen*", // refer to processes on this machine
 	"vms/*/host", // tells the machines of a pair apart
 }
 

@@ -43,7 +43,7 @@ func cleanUp(ctx context.Context, c Config, dir string) error {
 		if running, err := h.running(ctx); err != nil {
 			return err
 		} else if !running {
-			return errors.Join(removeFile(frozenMarker(dir)), removeScratchFiles(c))
+			return errors.Join(removeFrozenMarker(dir), removeScratchFiles(c))
 		}
 		err := h.endBackup(ctx)
 		frozen := thaw(ctx, h, dir)
@@ -56,7 +56,7 @@ func cleanUp(ctx context.Context, c Config, dir string) error {
 		return frozen
 	})
 	if errors.Is(err, errGone) {
-		return errors.Join(removeFile(frozenMarker(dir)), removeScratchFiles(c))
+		return errors.Join(removeFrozenMarker(dir), removeScratchFiles(c))
 	}
 	return err
 }

@@ -7,6 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
 
 const (
@@ -16,9 +19,16 @@ const (
 	frozenMax = 5 * time.Second
 )
 
-// frozenMarker returns the path of the file that exists from before a freeze until the thaw is confirmed. It need not
-// be durable, because the VM does not outlive its host.
-func frozenMarker(dir string) string { return filepath.Join(dir, "frozen") }
+// frozenMarker returns the record that exists from before a freeze until the thaw is confirmed. It counts even if it is damaged. A pair
+// does not mirror it.
+func frozenMarker(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, "frozen")) }
+
+func removeFrozenMarker(dir string) error {
+	if !thawIsDue(dir) {
+		return nil
+	}
+	return frozenMarker(dir).Remove(durable.Files{})
+}
 
 // whileFrozen runs begin, with the guest's file systems frozen if possible. If they were not frozen throughout, notFrozen
 // says why. After an error they may still be frozen, and thaw must be retried.
@@ -33,7 +43,7 @@ func whileFrozen(ctx context.Context, h hypervisor, dir string, begin func() err
 		}
 		return errors.New("they were already frozen when the round began"), begin()
 	}
-	if err := os.WriteFile(frozenMarker(dir), nil, 0o600); err != nil {
+	if err := frozenMarker(dir).Write(durable.Files{}, struct{}{}); err != nil {
 		return err, begin()
 	}
 	if notFrozen := h.agent(ctx, "guest-fsfreeze-freeze", nil); notFrozen != nil {
@@ -53,7 +63,7 @@ func whileFrozen(ctx context.Context, h hypervisor, dir string, begin func() err
 }
 
 func thawIsDue(dir string) bool {
-	_, err := os.Stat(frozenMarker(dir))
+	_, err := frozenMarker(dir).Read()
 	return !errors.Is(err, os.ErrNotExist)
 }
 
@@ -68,5 +78,5 @@ func thaw(ctx context.Context, h hypervisor, dir string) error {
 	if err := h.agent(ctx, "guest-fsfreeze-thaw", nil); err != nil {
 		return fmt.Errorf("%w: %w", errFrozen, err)
 	}
-	return removeFile(frozenMarker(dir))
+	return removeFrozenMarker(dir)
 }

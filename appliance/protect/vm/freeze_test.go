@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -73,6 +74,20 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 				t.Errorf("%s: got %+v and error %v, want %+v", name, got, err, c.want)
 			}
 		})
+	}
+}
+
+// The guest is thawed although a file of the marker is lost. Release 0.3.0 leaves only an empty file.
+func TestThawSurvivesALostMarker(t *testing.T) {
+	for name, harm := range map[string]func(path string) error{
+		"deleted": os.Remove,
+		"0.3.0":   func(path string) error { return errors.Join(os.Truncate(path, 0), os.Remove(path+".backup")) },
+	} {
+		dir, agent := t.TempDir(), failingAgent{status: "thawed", steps: make(chan string, 10)}
+		_, err := whileFrozen(t.Context(), agent, dir, func() error { return harm(string(frozenMarker(dir))) })
+		if err != nil || len(agent.steps) != 3 || thawIsDue(dir) {
+			t.Errorf("%s: %d commands, want status, freeze and thaw: %v", name, len(agent.steps), err)
+		}
 	}
 }
 
