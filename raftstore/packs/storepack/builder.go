@@ -90,6 +90,17 @@ func (b *Builder) Add(slot uint64, blocks []Block) Position {
 	return p
 }
 
+// AddZeroes is like Add for blocks that became zero. Bit i of mask stands for block i of the slot.
+func (b *Builder) AddZeroes(slot uint64, mask uint16) {
+	var blocks []Block
+	for m := mask; m != 0; m &= m - 1 {
+		blocks = append(blocks, Block{Index: uint8(bits.TrailingZeros16(m))})
+	}
+	if len(blocks) > 0 {
+		b.Add(slot, blocks)
+	}
+}
+
 // Record adds a frame of type TypePoint.
 func (b *Builder) Record(payload []byte) {
 	b.cut()

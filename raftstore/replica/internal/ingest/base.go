@@ -6,6 +6,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/raftstore/index"
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/codec"
 )
@@ -36,13 +37,16 @@ func (a *assembly) branch(newest *store.Point) error {
 	return a.flush()
 }
 
-// revert restores the base point's entries for the slots that later points have changed.
+// revert restores the base point's entries for the slots that later points have changed. It stores their zero blocks again for a
+// rebuild of the index, because the earlier records of them end with the base point.
 func (a *assembly) revert(v *newVolume, newest uint64) error {
 	slots, err := a.s.Index.Changed(v.number, a.base.Number, newest)
 	if err != nil {
 		return err
 	}
 	var older, now index.Slot
+	zeroes := storepack.Builder{Encrypter: a.encrypter, Bulk: true}
+	zeroes.Start(v.number, a.e.Number)
 	for it := slots.Iterator(); it.HasNext(); {
 		slot := it.Next()
 		if _, err := a.reader.Lookup(v.number, slot, newest, &older); err != nil {
@@ -57,8 +61,26 @@ func (a *assembly) revert(v *newVolume, newest uint64) error {
 		if err := a.intake.PutSlot(v.number, slot, &older, nil, &now); err != nil {
 			return err
 		}
+		zeroes.AddZeroes(slot, ^now.Mask())
+		if zeroes.Len() >= store.BatchBytes {
+			if err := a.appendZeroes(&zeroes); err != nil {
+				return err
+			}
+		}
 	}
-	return nil
+	return a.appendZeroes(&zeroes)
+}
+
+func (a *assembly) appendZeroes(b *storepack.Builder) error {
+	if b.Empty() {
+		return nil
+	}
+	_, batch, err := a.s.PackStore.Append(b)
+	if err != nil {
+		return err
+	}
+	a.appended = append(a.appended, batch)
+	return a.s.Index.Packs.Register(batch.Pack())
 }
 
 // adopt copies the entries of a volume that the newest point lacks to the volume's new number.

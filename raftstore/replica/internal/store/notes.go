@@ -9,7 +9,7 @@ import (
 )
 
 // SaveNotes copies the notes of a pack that is about to be deleted into another pack, and makes them durable. Notes are what
-// rebuilding the index needs apart from content: the records of retained points, and the records of zeroed blocks that a point
+// rebuilding the index needs apart from content: the records of retained points and of branches, and those of zeroed blocks that a point
 // still reads as zero. If the pack contains only notes and most of them are needed, SaveNotes copies nothing and returns stays.
 // A damaged pack stays too, until LostNotes has replaced its notes.
 func (s *Store) SaveNotes(no uint32) (stays bool, err error) {
@@ -100,13 +100,7 @@ func (n *notes) zero(volume uint32, point, slot uint64, mask uint16) {
 		n.b.Start(volume, point)
 	}
 	n.volume, n.point, n.slot = volume, point, slot
-	var blocks []storepack.Block
-	for i := range uint8(index.SlotBlocks) {
-		if mask>>i&1 != 0 {
-			blocks = append(blocks, storepack.Block{Index: i})
-		}
-	}
-	n.b.Add(slot, blocks)
+	n.b.AddZeroes(slot, mask)
 }
 
 func (n *notes) record(payload []byte) error {
@@ -115,6 +109,13 @@ func (n *notes) record(payload []byte) error {
 		return err
 	}
 	q, err := n.s.Index.Points.Point(p.Group, p.Number)
+	if IsNoPoint(err) && p.Base+1 != p.Number { // a rebuild of the later points must know where the history has branched
+		newest, err := n.s.Index.Points.Newest(p.Group)
+		if err != nil || newest.Number <= p.Number {
+			return IgnoreNoPoint(err)
+		}
+		return n.addPoint(p)
+	}
 	if err != nil || q.Point != p.Point {
 		return IgnoreNoPoint(err)
 	}
