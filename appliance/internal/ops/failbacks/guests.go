@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/appliance/recovery/failback/power"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 // guests implements failback.Guests.
@@ -110,5 +112,22 @@ func (s guests) Drop(ctx context.Context, p failback.Permit) error {
 	if entry := s.Groups.Named(p.Machine); entry != nil && entry.Current().ID.String() != p.Group {
 		return nil // the name has been given to another group since
 	}
+	if err := s.awaitFence(ctx, p); err != nil {
+		return err
+	}
 	return s.VMs.Drop(ctx, p.Machine)
+}
+
+// awaitFence waits until this gateway has learned that the home gateway has taken the group.
+func (s guests) awaitFence(ctx context.Context, p failback.Permit) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for {
+		if g, err := s.Groups.Find(p.Group); err != nil || g.Diverged.Get() != nil { // VMs.Drop handles a group that is closed or gone
+			return nil
+		}
+		if backoff.Sleep(ctx, statusPoll) != nil {
+			return fmt.Errorf("%w: the copy of machine %s is kept until the cluster confirms that its home gateway has the group", api.ErrUnavailable, p.Machine)
+		}
+	}
 }

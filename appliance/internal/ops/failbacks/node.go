@@ -19,7 +19,7 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// statusPoll is the interval at which a node looks at its cached status.
+// statusPoll is the interval at which a task looks at the cached status.
 const statusPoll = 500 * time.Millisecond
 
 // nodeTasks does the tasks of the node at which a failback was started.

@@ -16,7 +16,6 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
-	"github.com/weirstor/weir/target/backoff"
 )
 
 // vmFailback holds the flags of weir failback.
@@ -163,8 +162,10 @@ func (b *vmFailback) follow(c *cobra.Command, d *client.Client, run api.Failback
 		if bar.Report(progress); err == nil && progress.Waiting == "" {
 			healthy = time.Now()
 		}
-		if err := backoff.Sleep(c.Context(), failbackPoll); err != nil {
-			return run, err
+		select {
+		case <-c.Context().Done():
+			return run, c.Context().Err()
+		case <-time.After(failbackPoll):
 		}
 		var next api.FailbackRun
 		if next, err = b.latest(c, d); err == nil {
