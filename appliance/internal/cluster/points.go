@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,9 +17,28 @@ import (
 )
 
 // FindPoint returns the newest point of a group that has the given name or end sequence number. Among points with the same end, a
-// locked one takes precedence. api.LatestPoint selects the newest point, unless a snapshot has that name.
+// locked one takes precedence.
 func FindPoint(ctx context.Context, calls rpc.ProviderClient, group []byte, point string) (*rpc.PointInfo, error) {
 	p, _, err := FindPointAndHead(ctx, calls, group, point)
+	return p, err
+}
+
+// NewestPoint returns the head of a group, whatever its snapshots are called.
+func NewestPoint(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID) (*rpc.PointInfo, error) {
+	r, err := calls.Points(ctx, &rpc.PointsRequest{Group: id.UUID[:], Limit: 1})
+	if n := len(r.GetPoints()); n > 0 {
+		return r.GetPoints()[n-1], nil
+	}
+	return nil, cmp.Or(apierr.FromCluster(err), fmt.Errorf("%w: the group has no recovery point yet", api.ErrNotFound))
+}
+
+// FindPointOrLatest is like FindPoint, but api.LatestPoint selects the head unless a snapshot has that name. It is for an operator's
+// choice of the point to start from, and not for finding out whether a name exists.
+func FindPointOrLatest(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, point string) (*rpc.PointInfo, error) {
+	p, err := FindPoint(ctx, calls, id.UUID[:], point)
+	if errors.Is(err, api.ErrNotFound) && point == api.LatestPoint {
+		return NewestPoint(ctx, calls, id)
+	}
 	return p, err
 }
 
@@ -58,13 +78,6 @@ func FindPointAndHead(ctx context.Context, calls rpc.ProviderClient, group []byt
 		return nil, false, apierr.FromCluster(err)
 	}
 	p, head, err = pickPoint(r.GetPoints(), point)
-	if err != nil && point == api.LatestPoint {
-		r, failed := calls.Points(ctx, &rpc.PointsRequest{Group: group, Limit: 1})
-		if n := len(r.GetPoints()); n > 0 {
-			return r.GetPoints()[n-1], true, nil
-		}
-		return nil, false, cmp.Or(apierr.FromCluster(failed), err)
-	}
 	if newest := r.GetNewest(); newest != 0 {
 		head = p.GetNumber() == newest
 	}

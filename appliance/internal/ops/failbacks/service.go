@@ -212,7 +212,7 @@ func groupID(text string) (ident.GroupID, error) {
 	return ident.GroupID{UUID: id}, err
 }
 
-// point returns a group's point by its name or number, or api.LatestPoint. digest may be empty.
+// point returns a group's point by its name or number, or its head for api.LatestPoint, even if a snapshot has that name. digest may be empty.
 func (c Components) point(ctx context.Context, group, name, digest string) (*rpc.PointInfo, error) {
 	id, err := groupID(group)
 	if err != nil {
@@ -220,6 +220,9 @@ func (c Components) point(ctx context.Context, group, name, digest string) (*rpc
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
 	defer cancel()
+	if name == api.LatestPoint {
+		return cluster.NewestPoint(ctx, c.Cluster.Calls, id)
+	}
 	return cluster.FindExactPoint(ctx, c.Cluster.Calls, id, name, digest)
 }
 

@@ -95,7 +95,7 @@ func (c clusterAdapter) ContinueDefinition(ctx context.Context, g *rpc.GroupStat
 }
 
 func (c clusterAdapter) FindPoint(ctx context.Context, group ident.GroupID, name string) (*rpc.PointInfo, error) {
-	return cluster.FindPoint(ctx, c.client.Calls, group.UUID[:], name)
+	return cluster.FindPointOrLatest(ctx, c.client.Calls, group, name)
 }
 
 func (c clusterAdapter) PointAt(ctx context.Context, group ident.GroupID, t, now time.Time) (*rpc.PointInfo, error) {

@@ -98,7 +98,7 @@ func (c clusterAdapter) Disks(ctx context.Context) ([]api.Disk, error) {
 }
 
 func (c clusterAdapter) FindPoint(ctx context.Context, group ident.GroupID, name string) (*rpc.PointInfo, error) {
-	return cluster.FindPoint(ctx, c.client.Calls, group.UUID[:], name)
+	return cluster.FindPointOrLatest(ctx, c.client.Calls, group, name)
 }
 
 func (c clusterAdapter) PointAt(ctx context.Context, group ident.GroupID, t, now time.Time) (*rpc.PointInfo, error) {

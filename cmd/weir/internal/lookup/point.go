@@ -21,8 +21,8 @@ import (
 )
 
 // PointHelp explains the POINT in VOLUME@POINT.
-const PointHelp = "POINT is a snapshot's name, a point's END, latest, or a time in this machine's zone, which selects the newest point that is not after it:\n" +
-	pointtime.Forms + ".\nThe name of a protected machine stands for its boot disk."
+const PointHelp = "POINT is a snapshot's name, a point's END, or a time in this machine's zone, which selects the newest point that is not after it:\n" +
+	pointtime.Forms + ".\nFor reading, latest is the newest point. The name of a protected machine stands for its boot disk."
 
 // Found is the recovery point that VOLUME@POINT stands for. Its Point is never a time.
 type Found struct {
@@ -79,14 +79,31 @@ func Time(st api.Status, point string) (time.Time, error) {
 	return pointtime.Parse(point, st.Now.Local())
 }
 
+// SnapshotOrLatest finds a point by its name or end. api.LatestPoint selects the newest point, unless a snapshot has that name. A
+// command that renames or deletes the point must not use it, because running it twice would affect two points.
+func SnapshotOrLatest(ctx context.Context, d *client.Client, group, point string) (api.Snapshot, error) {
+	p, notFound := d.Snapshot(ctx, group, point)
+	if !errors.Is(notFound, api.ErrNotFound) || point != api.LatestPoint {
+		return p, notFound
+	}
+	newest, _, err := d.SnapshotsBefore(ctx, group, 0, 1)
+	if len(newest) == 0 {
+		return p, cmp.Or(err, notFound)
+	}
+	return newest[0], nil
+}
+
 // resolve tries POINT as a name or an end, and then as a time.
 func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool) (f Found, err error) {
-	byLabel := Point
+	byLabel, find := Point, d.Snapshot
 	if formerGroups {
 		byLabel = PointToRead
+		find = func(ctx context.Context, group, point string) (api.Snapshot, error) {
+			return SnapshotOrLatest(ctx, d, group, point)
+		}
 	}
 	if f.VolumePoint, err = byLabel(ctx, d, s); err == nil {
-		f.Snapshot, err = d.Snapshot(ctx, f.Group, f.Point)
+		f.Snapshot, err = find(ctx, f.Group, f.Point)
 	}
 	if err == nil && f.Point == api.LatestPoint && f.Snapshot.Name != f.Point { // later requests must not see a newer point
 		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)

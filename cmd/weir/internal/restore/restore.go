@@ -89,7 +89,7 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 
 // findPoint tries at as a name or an end, and then as a time.
 func findPoint(ctx context.Context, d *client.Client, machine, at string) (api.Snapshot, error) {
-	point, notFound := d.Snapshot(ctx, machine, at)
+	point, notFound := lookup.SnapshotOrLatest(ctx, d, machine, at)
 	if !errors.Is(notFound, api.ErrNotFound) {
 		return point, notFound
 	}
