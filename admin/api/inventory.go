@@ -64,7 +64,7 @@ type MachinePlace struct {
 type MachinePlaceDisk struct {
 	Volume string `json:"volume"`
 	Kind   string `json:"kind" doc:"at home, the image's format; at the standby site, raw, block or nbd"`
-	Path   string `json:"path"`
+	Path   string `json:"path" doc:"the image or device on the node, or on the gateway"`
 }
 
 // Where names the daemon of the place, for example "node p1".
