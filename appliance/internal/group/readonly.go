@@ -113,8 +113,10 @@ func (g *Group) RecordReadOnly(reason error) error {
 	if why == nil {
 		return nil
 	}
-	if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); g.Proc.Config.Takeover && errors.Is(reason, rpc.ErrStaleTerm) && describe.FailoverTerm(seen) != 0 {
-		why = readOnlyOf(errFailedOver)
+	if g.Proc.Config.Takeover && errors.Is(reason, rpc.ErrStaleTerm) {
+		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); describe.FailoverTerm(seen) != 0 {
+			why = readOnlyOf(errFailedOver)
+		}
 	}
 	return g.Record.Change(func(f *Record) {
 		if f.ReadOnly = why; !g.superseded(f) {
