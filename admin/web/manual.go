@@ -23,20 +23,30 @@ import (
 // manualIndex is the page that api.ManualPath itself shows.
 const manualIndex = "guide.md"
 
+// movedPages keeps the links in alerts, bookmarks and Prometheus rules of earlier releases working.
+var movedPages = map[string]string{
+	"guide/failover.md":         "runbooks/site-lost.md",
+	"guide/failover-earlier.md": "runbooks/site-lost.md",
+	"guide/node-failures.md":    "runbooks/node-failures.md",
+	"guide/outage.md":           "runbooks/outage.md",
+	"guide/tutorial.md":         "guide/many-machines.md",
+}
+
 func (s *Site) manualPage() *page {
 	// The headings get the same anchors as on GitHub. Cell alignment would need inline styles, which the content security policy forbids.
 	markdown := goldmark.New(goldmark.WithParserOptions(parser.WithAutoHeadingID()),
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignNone))))
 	return &page{path: api.ManualPath + "{file...}", file: "manual.html", nav: "manual", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			name := cmp.Or(v.http.PathValue("file"), manualIndex)
+			asked := v.http.PathValue("file")
+			name := cmp.Or(movedPages[asked], asked, manualIndex)
 			source, err := docs.Manual.ReadFile(name)
 			if err != nil {
 				return fmt.Errorf("%w: the manual has no page %s", api.ErrNotFound, name)
 			}
 			var html bytes.Buffer
 			tree := markdown.Parser().Parse(text.NewReader(source))
-			unlinkSources(tree, path.Dir(name))
+			resolveLinks(tree, path.Dir(name))
 			if err := markdown.Renderer().Render(&html, source, tree); err != nil {
 				return fmt.Errorf("page %s of the manual: %w", name, err)
 			}
@@ -46,8 +56,9 @@ func (s *Site) manualPage() *page {
 		}}
 }
 
-// unlinkSources turns links to files that only the source tree has into plain text. dir is the directory of the page.
-func unlinkSources(n ast.Node, dir string) {
+// resolveLinks makes links absolute, because a moved page is also served at its old address. It turns links to files that only the
+// source tree has into plain text. dir is the directory of the page.
+func resolveLinks(n ast.Node, dir string) {
 	for child := n.FirstChild(); child != nil; {
 		next := child.NextSibling()
 		if link, ok := child.(*ast.Link); ok && !canFollow(dir, string(link.Destination)) {
@@ -56,7 +67,10 @@ func unlinkSources(n ast.Node, dir string) {
 			}
 			n.RemoveChild(n, link)
 		} else {
-			unlinkSources(child, dir)
+			if ok && !bytes.HasPrefix(link.Destination, []byte("#")) && !bytes.Contains(link.Destination, []byte("://")) {
+				link.Destination = []byte(path.Join(api.ManualPath, dir, string(link.Destination)))
+			}
+			resolveLinks(child, dir)
 		}
 		child = next
 	}

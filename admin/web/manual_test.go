@@ -38,6 +38,9 @@ func TestManualWorksOffline(t *testing.T) {
 		}
 	}
 	visit("the navigation", &url.URL{Path: api.ManualPath})
+	for old := range movedPages {
+		visit("an earlier release", &url.URL{Path: api.ManualPath + old})
+	}
 	if index := pages[api.ManualPath]; pages[api.ManualPath+"runbooks/ransomware.md"] == "" || !strings.Contains(index, "See Contributing, the <a") {
 		t.Errorf("the index must lead to the runbooks, and name CONTRIBUTING.md without a link:\n%s", index)
 	}

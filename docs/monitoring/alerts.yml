@@ -28,7 +28,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reaches no provider node: new writes have no second copy"
           description: "Check the provider nodes and the link. Replication resumes automatically when they are back."
-          runbook: "guide/outage.md"
+          runbook: "runbooks/outage.md"
       - alert: WeirGatewaySilent
         expr: max by (gateway, group, id) (weir_point_age_seconds and weir_gateway_silent == 1)
         for: 15s
@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: "Gateway {{ $labels.gateway }} is unreachable; the newest point of group {{ $labels.group }} is {{ $value | humanizeDuration }} old"
           description: "Check the gateway and the link. If its site is lost, run on a provider node: weir failover {{ $labels.gateway }}/{{ $labels.group }}"
-          runbook: "guide/failover.md"
+          runbook: "runbooks/site-lost.md"
       - alert: WeirNotHealthy
         expr: weir_health{state=~"degraded|failed"} == 1
         for: 1m
@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: "Provider node {{ $labels.node }} is unreachable"
           description: "Start it again. If it is lost, weir cluster status says what to do."
-          runbook: "guide/node-failures.md#a-node-or-its-disk-is-lost"
+          runbook: "runbooks/node-failures.md#a-node-or-its-disk-is-lost"
       - alert: WeirQuota
         expr: weir_group_held_bytes / weir_group_quota_bytes > 0.9
         for: 1m

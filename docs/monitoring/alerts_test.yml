@@ -25,7 +25,7 @@ tests:
             exp_annotations:
               summary: "Gateway gw is unreachable; the newest point of group main is 30s old"
               description: "Check the gateway and the link. If its site is lost, run on a provider node: weir failover gw/main"
-              runbook: "guide/failover.md"
+              runbook: "runbooks/site-lost.md"
       - eval_time: 90s
         alertname: WeirProviderUnreachable
         exp_alerts:
@@ -33,7 +33,7 @@ tests:
             exp_annotations:
               summary: "gw reaches no provider node: new writes have no second copy"
               description: "Check the provider nodes and the link. Replication resumes automatically when they are back."
-              runbook: "guide/outage.md"
+              runbook: "runbooks/outage.md"
       - eval_time: 2m
         alertname: WeirNotHealthy
         exp_alerts:
@@ -122,7 +122,7 @@ tests:
             exp_annotations:
               summary: "Provider node n1 is unreachable"
               description: "Start it again. If it is lost, weir cluster status says what to do."
-              runbook: "guide/node-failures.md#a-node-or-its-disk-is-lost"
+              runbook: "runbooks/node-failures.md#a-node-or-its-disk-is-lost"
       - eval_time: 3m
         alertname: WeirAlert
         exp_alerts:

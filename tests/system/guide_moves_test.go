@@ -25,10 +25,10 @@ type moveSites struct {
 	disk string
 }
 
-func startMoveSites(t *testing.T, ctx context.Context, name string) moveSites {
+func startMoveSites(t *testing.T, ctx context.Context, name string, sections ...string) moveSites {
 	t.Helper()
 	testenv.Need(t, "qemu-img")
-	s := moveSites{page: guide.Follow(t, ctx, weirBinary, name), back: guide.Follow(t, ctx, weirBinary, "return.md")}
+	s := moveSites{page: guide.Follow(t, ctx, weirBinary, name, sections...), back: guide.Follow(t, ctx, weirBinary, "return.md")}
 	s.disk = filepath.Join(s.page.Dir, "web.img")
 	s.site = startSite(t, ctx, "--volume", "web:8M", "--disk", "web:raw:"+s.disk)
 	s.gw2 = s.startGateway(t, ctx, "gw2")
@@ -55,10 +55,10 @@ func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 3, 4)
 }
 
-// TestGuideFailover follows failover.md and return.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
+// TestGuideFailover follows site-lost.md and return.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
 func TestGuideFailover(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	s := startMoveSites(t, ctx, "failover.md")
+	s := startMoveSites(t, ctx, "../runbooks/site-lost.md", "Fail over without a plan")
 	if out := declined(t, ctx, s.provider, 5, "failover", "gw1/main"); !strings.Contains(out, "--force") {
 		t.Errorf("while the gateway runs: %s", out)
 	}

@@ -146,7 +146,7 @@ func (m *machinePark) nothingLost(disk string) {
 func TestGuideNodeFailures(t *testing.T) {
 	s3 := buckettest.StartServer(t)
 	ctx := testContext(t, 6*time.Minute)
-	m := newMachinePark(t, ctx, "node-failures.md")
+	m := newMachinePark(t, ctx, "../runbooks/node-failures.md")
 	m.data["p2"] = smallDisk(t, ctx)
 	run(t, ctx, weirBinary, "cluster", "init", "--data", m.data["p1"], "--name", "p1")
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--bootstrap")

@@ -26,7 +26,7 @@ func TestGuideOutage(t *testing.T) {
 		_, err := gw.Metric(ctx, "weir_disk_clean", nil)
 		return err
 	})
-	g := guide.Follow(t, ctx, weirBinary, "outage.md")
+	g := guide.Follow(t, ctx, weirBinary, "../runbooks/outage.md")
 	g.On("gw", gw.Data)
 	g.On("p1", node.Data)
 	g.Replace("/srv/standby/web.img", disk)
