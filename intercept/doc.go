@@ -73,5 +73,5 @@
 //	base-ID.raw     destaged content of a volume, a sparse file
 //	base-ID.leaf    its leaf table; see package leaf
 //
-// docs/format-write-log.md also lists the files that exist only temporarily.
+// docs/formats/write-log.md also lists the files that exist only temporarily.
 package intercept

@@ -17,6 +17,7 @@ install -D -m 644 "$here/units/60-weir.conf" "$tree/usr/lib/sysctl.d/60-weir.con
 install -D -m 644 "$here/../../LICENSE" "$tree/usr/share/doc/weir/copyright"
 install -D -m 644 -t "$tree/usr/share/doc/weir" "$here"/../../docs/*.md
 install -D -m 644 -t "$tree/usr/share/doc/weir/decisions" "$here"/../../docs/decisions/*.md
+install -D -m 644 -t "$tree/usr/share/doc/weir/formats" "$here"/../../docs/formats/*.md
 install -D -m 644 -t "$tree/usr/share/doc/weir/guide" "$here"/../../docs/guide/*.md
 install -D -m 644 -t "$tree/usr/share/doc/weir/runbooks" "$here"/../../docs/runbooks/*.md
 for to in bash:bash-completion/completions/weir zsh:zsh/vendor-completions/_weir fish:fish/vendor_completions.d/weir.fish; do

@@ -14,5 +14,5 @@
 //	paired     Link.Resync returning nil       also sent              wait for both disks
 //
 // A failure of the link or of the secondary never reaches the callers of an FS. If the link breaks while the FS is paired, syncs
-// block until ContinueAlone. docs/format-mirror.md specifies the protocol.
+// block until ContinueAlone. docs/formats/mirror.md specifies the protocol.
 package mirror

@@ -5,5 +5,5 @@
 // the volume's lineage. To packs, state hashes, standby disks, reverts and moves it is ordinary content, so the loss stays recorded
 // wherever the data goes. Code that returns data to a host or a user calls Read or Check, which turn poison into an I/O error.
 //
-// docs/format.md specifies the text.
+// docs/formats/README.md specifies the text.
 package poison

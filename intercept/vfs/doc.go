@@ -3,5 +3,5 @@
 // error at any chosen operation.
 //
 // The write path relies only on positioned reads and writes, fdatasync, and a directory sync that makes the creation,
-// renaming and removal of files durable. docs/format.md lists the assumptions about the disk.
+// renaming and removal of files durable. docs/formats/README.md lists the assumptions about the disk.
 package vfs

@@ -1,5 +1,5 @@
 // Package wal implements the write log: append-only segments that hold a group's writes in order. The log makes writes
-// durable on the gateway's own disk. docs/format-write-log.md is its specification.
+// durable on the gateway's own disk. docs/formats/write-log.md is its specification.
 //
 // # Vocabulary
 //

@@ -100,9 +100,9 @@ func TestMapDamage(t *testing.T) {
 	}
 }
 
-// TestSpecification compares docs/format-clone.md with the code.
+// TestSpecification compares docs/formats/clone.md with the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/format-clone.md")
+	b, err := os.ReadFile("../../docs/formats/clone.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestSpecification(t *testing.T) {
 		"sumsStart": sumsStart, "sumBytes": sumBytes,
 	} {
 		if row := "| `" + name + "` | " + strconv.Itoa(value) + " |"; !strings.Contains(string(b), row) {
-			t.Errorf("docs/format-clone.md lacks %q", row)
+			t.Errorf("docs/formats/clone.md lacks %q", row)
 		}
 	}
 	if mapMagic != "WEIRCLM" || sumsMagic != "WEIRCLS\x01" {

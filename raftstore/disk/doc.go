@@ -3,7 +3,7 @@
 // A disk holds exactly one point. A small state file, the sidecar, records which one: either `clean N`, or `applying
 // N→M` with the list of blocks being rewritten. The list is durable before the first block is written, so recovery from
 // a crash simply rewrites all listed blocks from point M. The sidecar of a raw file is stored next to it. Other
-// sidecars are in the node's directory. docs/format-store.md specifies the format.
+// sidecars are in the node's directory. docs/formats/store.md specifies the format.
 //
 // Before a disk is written, the blocks that will change are read, and their hashes (leaves) are compared with the point
 // that the disk should hold. A difference means that another program has written to the disk. The disk's Policy decides

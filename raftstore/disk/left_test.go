@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 )
 
-// The record of a detached disk is read and written as in testdata/left.json, which has the format of docs/format-store.md.
+// The record of a detached disk is read and written as in testdata/left.json, which has the format of docs/formats/store.md.
 func TestLeftFormat(t *testing.T) {
 	fixture, err := os.ReadFile("testdata/left.json")
 	dir, v := t.TempDir(), ident.VolumeID{UUID: ident.NewUUID()}

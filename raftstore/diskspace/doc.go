@@ -10,6 +10,6 @@
 // FS. From then on nothing reaches the disk, as if the process had crashed at that moment. Callers must check Frozen
 // before they treat a write as durable.
 //
-// A failed sync is not retried, because earlier writes may have been lost (docs/format-store.md, section 5). Its error
+// A failed sync is not retried, because earlier writes may have been lost (docs/formats/store.md, section 5). Its error
 // is returned to the caller.
 package diskspace

@@ -9,5 +9,5 @@
 // The cluster stores the SHA-256 of the secret in Raft, together with the name and public key that used it. The same
 // machine may repeat the request if the response was lost, but no other machine can use the token.
 //
-// docs/format-token.md specifies the token and the two messages.
+// docs/formats/token.md specifies the token and the two messages.
 package enroll

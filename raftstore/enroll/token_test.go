@@ -88,9 +88,9 @@ func TestMessage(t *testing.T) {
 	}
 }
 
-// TestSpecification compares docs/format-token.md with the code.
+// TestSpecification compares docs/formats/token.md with the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/format-token.md")
+	b, err := os.ReadFile("../../docs/formats/token.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,12 +100,12 @@ func TestSpecification(t *testing.T) {
 		fmt.Sprintf("| `Protocol` | `%s` |", Protocol), fmt.Sprintf("| `messageMax` | %d |", messageMax),
 	} {
 		if !strings.Contains(string(b), "\n"+row) {
-			t.Errorf("docs/format-token.md has no row %q", row)
+			t.Errorf("docs/formats/token.md has no row %q", row)
 		}
 	}
 	for n, role := range roles {
 		if !strings.Contains(string(b), fmt.Sprintf("%d %s", n, role)) {
-			t.Errorf("docs/format-token.md does not say that role %d is %s", n, role)
+			t.Errorf("docs/formats/token.md does not say that role %d is %s", n, role)
 		}
 	}
 }

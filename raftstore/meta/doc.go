@@ -3,7 +3,7 @@
 // same order produce the same State on every node, without using a clock, disk, network or randomness.
 //
 // The leader proposes a Command, the Raft log carries its canonical encoding, and every node applies it. Raft snapshots
-// are deterministic: the same State always encodes to the same bytes. docs/format-meta.md specifies both encodings.
+// are deterministic: the same State always encodes to the same bytes. docs/formats/meta.md specifies both encodings.
 //
 // Errors wrap the sentinels of package rpc, so that they keep their meaning when they are sent to a remote caller.
 //

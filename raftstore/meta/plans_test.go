@@ -15,7 +15,7 @@ func documentChange(key, before, after string) DocumentChange {
 	return DocumentChange{Key: key, Before: sha256.Sum256([]byte(before)), Data: after}
 }
 
-// The fixture is a snapshot of release 0.3.0. The commands must keep the encoding of docs/format-meta.md.
+// The fixture is a snapshot of release 0.3.0. The commands must keep the encoding of docs/formats/meta.md.
 func TestStoredMachinesAndPlans(t *testing.T) {
 	c := newCluster(t, 1)
 	c.open(1, 1)

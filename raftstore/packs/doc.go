@@ -9,5 +9,5 @@
 // A file is renamed into place only after its content is on stable storage, so a file with a pack's name is either the
 // complete pack or damaged. Small packs that are stored concurrently, even for different groups, share one write and
 // one fdatasync of the landing log. A log segment is recycled when its last pack has been deleted.
-// docs/format-store.md, section 1, specifies the format.
+// docs/formats/store.md, section 1, specifies the format.
 package packs

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestSpecification compares the constants of docs/format-store.md with the code.
+// TestSpecification compares the constants of docs/formats/store.md with the code.
 func TestSpecification(t *testing.T) {
-	text, err := os.ReadFile("../../docs/format-store.md")
+	text, err := os.ReadFile("../../docs/formats/store.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestSpecification checks the table of constants in docs/format-lending.md against the code.
+// TestSpecification checks the table of constants in docs/formats/lending.md against the code.
 func TestSpecification(t *testing.T) {
-	b, err := os.ReadFile("../../docs/format-lending.md")
+	b, err := os.ReadFile("../../docs/formats/lending.md")
 	if err != nil {
 		t.Fatal(err)
 	}

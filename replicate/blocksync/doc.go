@@ -1,5 +1,5 @@
 // Package blocksync makes a disk at the source site equal to a volume at a recovery point, and spares the link. It has both ends of
-// the service Blocks, which docs/format-restore.md specifies.
+// the service Blocks, which docs/formats/restore.md specifies.
 //
 // A comparison takes two steps. The first compares one sum for each span of 64 blocks. The second compares two bytes of each block's
 // leaf in the spans that differ, and checks the blocks that seem equal with another sum. The differing blocks are then fetched in

@@ -10,7 +10,7 @@ import (
 )
 
 // A commit lists every volume of its group, and its digest covers them all. When the previous commit is available, a
-// commit is sent and stored as a delta, which omits the volume entries that are identical in both. docs/format-meta.md
+// commit is sent and stored as a delta, which omits the volume entries that are identical in both. docs/formats/meta.md
 // specifies both encodings.
 const (
 	deltaFlag = 0x80 // in the version byte

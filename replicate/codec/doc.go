@@ -1,4 +1,4 @@
-// Package codec encodes the changes of an epoch as packs, and decodes them again. docs/format-pack.md specifies the
+// Package codec encodes the changes of an epoch as packs, and decodes them again. docs/formats/pack.md specifies the
 // format.
 //
 // The Encoder compares the new content of each written range with the old content, classifies the change, and writes
@@ -29,7 +29,7 @@
 // When there is time, three further searches improve on the matcher's result: one for database rows that have moved
 // (rows.go), one for gzip and zip files with known content (findstreams.go), and one for rebuilt programs (approximate.go).
 //
-// The index of earlier content can be saved and loaded (indexwriter.go, indexreader.go). docs/format-index.md specifies that file.
+// The index of earlier content can be saved and loaded (indexwriter.go, indexreader.go). docs/formats/index.md specifies that file.
 //
 // To add an encoding, define an op in format.go, write a search that produces matches for it (see matcher.go, lookup.go
 // and unpack.go), and handle the op in frameWriter.copy and decoder.apply.

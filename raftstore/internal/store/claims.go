@@ -29,7 +29,7 @@ type Claims struct {
 
 const claimBytesMax = 64 << 10
 
-// claim is the content of a claim file. See docs/format-store.md.
+// claim is the content of a claim file. See docs/formats/store.md.
 type claim struct {
 	Place   string        `json:"place"`
 	Group   ident.GroupID `json:"group"`

@@ -1,5 +1,5 @@
 // Package storepack stores a node's own copy of volume content in append-only files called store packs. A pack consists
-// of frames, each with up to 16 neighbouring changed blocks of one volume at one recovery point. docs/format-store.md
+// of frames, each with up to 16 neighbouring changed blocks of one volume at one recovery point. docs/formats/store.md
 // specifies the format.
 //
 // A frame is self-contained. It holds whole blocks, compressed together if that saves space, and records their volume,

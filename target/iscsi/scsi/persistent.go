@@ -136,7 +136,7 @@ func (p *persistent) clone() persistent {
 	return c
 }
 
-// savedReservations is the record in the Store. It is specified in docs/format.md.
+// savedReservations is the record in the Store. It is specified in docs/formats/README.md.
 type savedReservations struct {
 	persistent
 	NoAPTPL      bool   `json:"no_aptpl,omitempty"`
