@@ -88,7 +88,7 @@ test-vm: build packages image ## test dm-multipath, power failures, the applianc
 
 bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the wire
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
-		cells writes neighbours paused sustained cpu latency cutover start extents first-sync nbd-alone iscsi-alone wire
+		cells writes neighbours sustained cutover start first-sync wire
 
 model: build ## retrain the built-in model, and evaluate it; needs root
 	$(GO) run ./tests/record build/writes

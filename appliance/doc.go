@@ -30,16 +30,16 @@
 //
 //	DATA/lock                     locked while the process runs
 //	DATA/run/                     addresses and token; see admin/runfile
-//	DATA/pair/                    this machine's state in a pair; see docs/format-pair.md
-//	DATA/admin/                   users, API tokens, jobs and audit log; see docs/format-admin.md
+//	DATA/pair/                    this machine's state in a pair; see docs/formats/pair.md
+//	DATA/admin/                   users, API tokens, jobs and audit log; see docs/formats/admin.md
 //	DATA/gateway.json             the gateway's identity, per-volume settings, and the record of group main
 //	DATA/group-records/NAME.json  the record of any other group: its settings and pending decisions
 //	*.json.backup                 the second copy of a record; see package recordfile
 //	DATA/groups/NAME/             a group's write log and base files; see intercept
 //	DATA/migrations/NAME/         a group's migration.json; that of main is in DATA
 //	DATA/hooks/groups/NAME/       a group's hooks; those of main are in DATA/hooks
-//	DATA/vms/, DATA/vms.json      the protected VMs, and the rules for later ones; see docs/format-vm.md
-//	DATA/restores/                the unfinished restores of machines; see docs/format-restore.md
+//	DATA/vms/, DATA/vms.json      the protected VMs, and the rules for later ones; see docs/formats/vm.md
+//	DATA/restores/                the unfinished restores of machines; see docs/formats/restore.md
 //	DATA/failovers/               the disks that failovers at this node have released
 //	DATA/screenshots/RUN/         the screenshots of the runs of recovery plans at this node
 //	DATA/access/                  access rules of volumes; see package access

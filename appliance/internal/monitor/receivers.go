@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	receiversFile      = "receivers.json" // in the admin directory; see docs/format-admin.md
+	receiversFile      = "receivers.json" // in the admin directory; see docs/formats/admin.md
 	receiversFileBytes = 32 << 20
 	receiversVersion   = 1
 	receiversMax       = 16

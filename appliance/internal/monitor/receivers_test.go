@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 )
 
-// The receivers are read and written as in testdata/receivers.json, which has the format of docs/format-admin.md.
+// The receivers are read and written as in testdata/receivers.json, which has the format of docs/formats/admin.md.
 func TestReceiversFormat(t *testing.T) {
 	a := &Alerter{proc: &daemon.Process{}}
 	a.proc.Config.Data = t.TempDir()

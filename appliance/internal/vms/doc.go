@@ -1,6 +1,6 @@
 // Package vms runs the protectors of the VMs on the gateway's host, and starts them again after a restart.
 //
-// Each VM has a directory below vms/ in the data directory, which is specified in docs/format-vm.md. The directory exists
+// Each VM has a directory below vms/ in the data directory, which is specified in docs/formats/vm.md. The directory exists
 // from the request to protect the VM until everything that protection has put on the VM is removed. It therefore
 // outlives the machine's group, if that is deleted first.
 //

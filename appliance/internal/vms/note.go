@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// note is the content of a sighting, which docs/format-vm.md specifies. Another gateway has written it, so none of its paths is opened.
+// note is the content of a sighting, which docs/formats/vm.md specifies. Another gateway has written it, so none of its paths is opened.
 type note struct {
 	Libvirt  string           `json:"libvirt,omitempty"`
 	Since    int64            `json:"since,omitempty"`  // when this gateway first saw the unprotected VM, in Unix nanoseconds

@@ -32,10 +32,10 @@ func loadFixture[R stored](t *testing.T, fixture string) (R, error) {
 	return load[R](s, recordfile.File(path))
 }
 
-// The fields are those of docs/format-vm.md. A change would keep gateways from resuming their VMs.
+// The fields are those of docs/formats/vm.md. A change would keep gateways from resuming their VMs.
 func TestRecordFormat(t *testing.T) {
 	const fixture = "testdata/" + recordName
-	vmtest.CheckSpecified(t, fixture, "../../../docs/format-vm.md")
+	vmtest.CheckSpecified(t, fixture, "../../../docs/formats/vm.md")
 	want := record{Identity: "i", Config: vm.Config{Owner: "o", Libvirt: "l", UUID: "u", QMP: "q", GuestAgent: "g", Freeze: true, Scratch: "s", ScratchLimit: 1}}
 	if got, err := loadFixture[record](t, fixture); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)

@@ -108,7 +108,7 @@ func TestImpossiblePositionsAreRefused(t *testing.T) {
 	}
 }
 
-// The fixture has the fields that release 0.4.0 added (docs/format-recovery.md).
+// The fixture has the fields that release 0.4.0 added (docs/formats/recovery.md).
 func TestStoredFormWithPositions(t *testing.T) {
 	want := Definition{CPUs: 8, MemoryBytes: 1 << 30, Firmware: "uefi", Sockets: 2, Threads: 2, Clock: "localtime", Warnings: []string{"The copy lacks the TPM."},
 		Disks: []Disk{{Volume: "os", Bus: "scsi", WWN: "5000c50000000001"}},

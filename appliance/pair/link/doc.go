@@ -6,5 +6,5 @@
 // sent.
 //
 // A Link is one control connection, which carries JSON messages, and several data connections, which carry the mirror's own protocol.
-// docs/format-pair.md specifies the messages.
+// docs/formats/pair.md specifies the messages.
 package link

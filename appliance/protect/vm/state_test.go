@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// The file and the bitmap's name are those of docs/format-vm.md.
+// The file and the bitmap's name are those of docs/formats/vm.md.
 func TestStoredFormat(t *testing.T) {
 	vda := disk{SourceDisk: api.SourceDisk{Name: "vda", Size: 4096, BlockSize: 512}, Image: "/a", Format: "qcow2", Device: "ide-hd"}
 	want := state{Images: []string{"/a"}, Paused: true, Offline: []offlineRead{{Round: "2", Disk: "vda", Tracked: "1", Stamp: "s"}},
@@ -20,7 +20,7 @@ func TestStoredFormat(t *testing.T) {
 		"testdata/state.json":       want, // of release 0.3.0
 		"testdata/state-0.4.0.json": {Host: "h", Seen: seenOff, WriteMarks: []string{"m"}},
 	} {
-		vmtest.CheckSpecified(t, fixture, "../../../docs/format-vm.md")
+		vmtest.CheckSpecified(t, fixture, "../../../docs/formats/vm.md")
 		dir := t.TempDir()
 		content, err := os.ReadFile(fixture)
 		if err := errors.Join(err, os.WriteFile(string(stateFile(dir)), content, 0o600)); err != nil {

@@ -4,7 +4,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// Permit is a gateway's own record that one failback may change one of its VMs. It is specified in docs/format-failback.md.
+// Permit is a gateway's own record that one failback may change one of its VMs. It is specified in docs/formats/failback.md.
 type Permit struct {
 	Failback string `json:"failback"`
 	Group    string `json:"group"`

@@ -10,5 +10,5 @@
 //  4. The images are created, resized and written through qemu-nbd, so they keep their format, snapshots and backing files.
 //
 // Release removes the guard. The package keeps no other state, so each function can be repeated after a crash, also with another point.
-// The caller pins the points, and runs only one function at a time for a domain. docs/format-restore.md specifies the guard.
+// The caller pins the points, and runs only one function at a time for a domain. docs/formats/restore.md specifies the guard.
 package vmrestore

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// stateVersion is the version of State; docs/format-admin.md describes it.
+// stateVersion is the version of State; docs/formats/admin.md describes it.
 const stateVersion = 1
 
 // State is the part of an Engine that survives a restart: firing alerts, resolved alerts and silences. Alerts that have

@@ -40,7 +40,7 @@ type recordedLoss struct {
 }
 
 // cloneRecord is the clone on which a failover starts a machine, in DATA/failovers/GROUP/clone.json. It is stored before the clone
-// is created. The files of a failover are specified in docs/format-recovery.md.
+// is created. The files of a failover are specified in docs/formats/recovery.md.
 type cloneRecord struct {
 	Term    uint64            `json:"term"` // as in released
 	Name    string            `json:"name"`

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// The fixtures have every field of the documents of release 0.3.0 (docs/format-recovery.md). None may be lost when a document is rewritten.
+// The fixtures have every field of the documents of release 0.3.0 (docs/formats/recovery.md). None may be lost when a document is rewritten.
 func TestStoredDocuments(t *testing.T) {
 	s := meta.New()
 	for key, file := range map[string]string{"plan/shop": "plan.json", "run/shop/0000000a": "drill.json", "run/shop/0000000b": "failover.json"} {

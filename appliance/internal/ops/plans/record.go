@@ -18,7 +18,7 @@ const (
 	reportBytesMax = 512 << 10
 )
 
-// planRecord is the document plan/NAME. Both kinds of document are specified in docs/format-recovery.md.
+// planRecord is the document plan/NAME. Both kinds of document are specified in docs/formats/recovery.md.
 type planRecord struct {
 	Plan     api.RecoveryPlan  `json:"plan"`
 	Source   string            `json:"source"`

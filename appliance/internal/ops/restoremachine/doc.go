@@ -13,5 +13,5 @@
 //
 // A worker continues from the record after an interruption or a restart. It writes only to a VM that has the guard, or whose images are
 // still those of the undo snapshot. The safety of a half-restored VM depends on the guard alone: if the record is lost, repeating the
-// request finishes the restore. docs/format-restore.md specifies the record.
+// request finishes the restore. docs/formats/restore.md specifies the record.
 package restoremachine

@@ -14,6 +14,6 @@
 // A revert that discards unsent writes replaces step 1: it begins the span at once, at the last commit. The backlog and the revert
 // then form one epoch, in which the overwritten data does not appear.
 //
-// The record and the patch are in the group's directory, and move with it when a restore sets it aside. docs/format-write-log.md
+// The record and the patch are in the group's directory, and move with it when a restore sets it aside. docs/formats/write-log.md
 // specifies them. A Reverter owns both files, and the goroutine that finishes a revert after a restart.
 package reverter
