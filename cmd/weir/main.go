@@ -87,16 +87,14 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		Short: "Storage gateway that serves volumes over NBD and iSCSI and replicates them to another site",
 		Long: "Weir copies the disks of running VMs and Linux servers, or serves volumes to hosts over NBD and iSCSI, and replicates\n" +
 			"the changes to a provider cluster. The cluster keeps recovery points, and standby disks from which the machines can\n" +
-			"start at the other site.\n\n" + exit.Help,
-		Example:       "  weir demo\n  weir up --data /srv/weir --volume web:20G\n  weir status --data /srv/weir",
+			"start at the other site.",
+		Example:       lifeExamples,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.SetOut(out)
 	root.SetErr(errOut)
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "see: %s --help", c.CommandPath())
-	})
+	root.SetFlagErrorFunc(cli.FlagError)
 	add := func(task string, cmds ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: task, Title: task + ":"})
 		for _, c := range cmds {
@@ -104,18 +102,17 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add("Run Weir", setup.Command(), daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
-	add("Protect machines", protect.Command(), recovery.MachineCommand(),
-		volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand())
-	add("Recover and migrate", restore.Command(),
-		points.SnapshotCommand(), points.CloneCommand(), points.PinCommand(), recovery.FailoverCommand(), recovery.MigrateCommand(),
-		recovery.PlansCommand(), recovery.DrillCommand(), recovery.FailbackCommand())
-	add("Monitor and verify", status.Command(), operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
+	add("Protect and recover machines", setup.Command(), protect.Command(), recovery.MachineCommand(), status.Command(), points.SnapshotCommand(),
+		restore.Command(), recovery.PlansCommand(), recovery.DrillCommand(), recovery.FailoverCommand(), recovery.FailbackCommand())
+	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
+	add("Manage and migrate storage", volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand(),
+		points.CloneCommand(), points.PinCommand(), recovery.MigrateCommand())
+	add("Monitor and verify", operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
 		standby.VerifyCommand(), standby.ScrubCommand())
 	add("Administer", cluster.Command(), pair.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(),
 		operate.ContextCommand(), operate.BackupCommand(), image.Command())
 	add("Troubleshoot", operate.DoctorCommand(), operate.SupportCommand(), analyze.DumpCommand(), operate.VersionCommand())
-	add("Plan and tune", analyze.PlanCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), analyze.BenchCommand(), analyze.TrainCommand())
+	add("Measure and tune", analyze.PlanCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), analyze.BenchCommand(), analyze.TrainCommand())
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	cli.FinishTree(root)

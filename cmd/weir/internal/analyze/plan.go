@@ -22,7 +22,8 @@ func PlanCommand() *cobra.Command {
 		Use: "plan --trace FILE --link SPEED,...", Short: "Estimate the replication lag of a recorded workload at several link speeds", Args: cobra.NoArgs,
 		Long: "Reads a trace from weir trace record, and estimates the lag for each link: the age of an epoch's oldest write when the\n" +
 			"epoch is committed. A lagging gateway merges epochs and this estimate does not, so a link that is too slow looks worse\n" +
-			"than it is. WHOLE BLOCKS is the longest lag if the written blocks were sent unchanged.",
+			"than it is. WHOLE BLOCKS is the longest lag if the written blocks were sent unchanged.\n\n" +
+			"For recovery plans, see weir recovery --help.",
 		Example: "  weir plan --trace work.trace --link 10mbit,100mbit,1gbit --rpo 30s",
 		RunE: func(c *cobra.Command, _ []string) error {
 			answers, err := plan.File(file, links, opt)

@@ -8,9 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
-	"github.com/weirstor/weir/cmd/weir/internal/exit"
 )
 
 // FinishTree gives every command at or below root the behaviour that its name, usage line and flags imply: --group, --watch,
@@ -44,7 +42,7 @@ func wrapArgErrors(c *cobra.Command) {
 	if check := c.Args; check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
 			if err := errors.Join(check(c, args), c.ValidateRequiredFlags(), c.ValidateFlagGroups()); err != nil {
-				return api.Advise(fmt.Errorf("%w: %w", exit.ErrUsage, err), "usage: %s", c.UseLine())
+				return usageError(c, err, "usage: "+c.UseLine())
 			}
 			return nil
 		}
@@ -59,12 +57,15 @@ func unknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
 	}
-	err := fmt.Errorf("%w: %s has no command %q", exit.ErrUsage, c.CommandPath(), args[0])
+	err := fmt.Errorf("%s has no command %q", c.CommandPath(), args[0])
+	if hint := guessHint(c.CommandPath() + " " + args[0]); hint != "" {
+		return usageError(c, err, hint)
+	}
 	c.SuggestionsMinimumDistance = 2
 	if like := c.SuggestionsFor(args[0]); len(like) > 0 {
-		return api.Advise(err, "did you mean: %s %s", c.CommandPath(), strings.Join(like, ", "))
+		return usageError(c, err, "did you mean: "+c.CommandPath()+" "+strings.Join(like, ", "))
 	}
-	return api.Advise(err, "see: %s --help", c.CommandPath())
+	return usageError(c, err, "see: "+c.CommandPath()+" --help")
 }
 
 // addGroupFlag adds --group to a command with an optional GROUP argument.

@@ -19,7 +19,8 @@ import (
 func BackupCommand() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Save and restore a daemon's configuration",
 		Long: "A backup contains the identity, certificates, users, access rules and hooks of a gateway or node, but no volume data.\n" +
-			"It includes private keys and secrets, so store it as securely as you store those."}
+			"It includes private keys and secrets, so store it as securely as you store those.\n\n" +
+			"To keep recovery points of a VM, see weir protect vm --help."}
 	c.AddCommand(fetchBackupCommand())
 	var data string
 	save := &cobra.Command{Use: "config FILE", Short: "Save the configuration in a data directory, even while the daemon runs", Args: cobra.ExactArgs(1),
