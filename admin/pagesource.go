@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 
 	"github.com/weirstor/weir/admin/api"
@@ -122,6 +123,30 @@ func (p pageSource) Failovers(ctx context.Context) ([]api.Failover, error) {
 
 func (p pageSource) PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error) {
 	return p.backend.PointFiles.PointFiles(ctx, group, point, volume, path, limit)
+}
+
+func (p pageSource) MachineList() (api.MachineList, error) {
+	return p.backend.Machines.MachineList()
+}
+
+func (p pageSource) DraftPlan(ctx context.Context, name string) (api.PlanSet, error) {
+	return p.backend.Plans.DraftPlan(ctx, name, "")
+}
+
+func (p pageSource) FailbackRuns(ctx context.Context) ([]api.FailbackRun, error) {
+	return p.backend.FailbackRuns.FailbackRuns(ctx)
+}
+
+func (p pageSource) PreviewRestore(ctx context.Context, machine string, in api.MachineRestore) (api.MachineRestored, error) {
+	in.DryRun = true
+	return p.backend.Restorer.RestoreVM(ctx, machine, in, func(api.Progress) {})
+}
+
+func (p pageSource) PreviewFailback(ctx context.Context, scope api.FailbackScope, dir string) (api.FailbackRun, error) {
+	if p.Status().Role != api.RoleGateway { // at a node, the same request would start the failback
+		return api.FailbackRun{}, fmt.Errorf("%w: only a gateway authorizes a failback", api.ErrUnsupported)
+	}
+	return p.backend.FailbackRuns.RequestFailback(ctx, api.FailbackRequest{FailbackScope: scope, Dir: dir})
 }
 
 // pageRoles maps the roles of package auth to those of package web.

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/dustin/go-humanize/english"
@@ -24,9 +25,20 @@ type banner struct {
 // OffersFailover reports whether the banner links to the failover page.
 func (b banner) OffersFailover() bool { return b.Rule == api.RuleGatewaySilent }
 
+func (b *banners) add(n api.Notice) {
+	b.Notices = append(b.Notices, banner{n, fmt.Sprintf("notice-%s-%d", n.Rule, len(b.Notices))})
+}
+
 func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 	for _, n := range api.Notices(h, alerts) {
-		out.Notices = append(out.Notices, banner{n, "notice-" + n.Rule})
+		if n.Rule != api.RuleHealth {
+			out.add(n)
+			continue
+		}
+		// This rule reports every problem that has no rule of its own, so its alerts need not be related.
+		for _, a := range append([]api.Alert{n.Alert}, n.Related...) {
+			out.add(api.Notice{Alert: a})
+		}
 	}
 	return out
 }

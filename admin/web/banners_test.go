@@ -45,3 +45,10 @@ func TestManual(t *testing.T) {
 		}
 	}
 }
+
+func TestUnrelatedProblemsAreNotFolded(t *testing.T) {
+	got := bannersOf(api.Health{}, []api.Alert{{Rule: api.RuleHealth, Group: "a", Since: time.Now()}, {Rule: api.RuleHealth, Group: "b", Since: time.Now()}}).Notices
+	if len(got) != 2 || got[0].ID == got[1].ID {
+		t.Errorf("want two banners with different IDs: %+v", got)
+	}
+}

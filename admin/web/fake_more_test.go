@@ -34,13 +34,13 @@ func (f *fake) Snapshots(_ context.Context, group string) ([]api.Snapshot, error
 	return points(group), nil
 }
 
-func (f *fake) SnapshotsBefore(_ context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
+func (f *fake) SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
 	for _, p := range points(group) {
 		if p.Number = p.Point.End; before == 0 || p.Number < before {
 			list = append(list, p)
 		}
 	}
-	return list[:min(limit, len(list))], len(list) > limit, nil
+	return list[:min(limit, len(list))], len(list) > limit, f.reach(ctx)
 }
 
 func (f *fake) PointOutline(_ context.Context, group string) (api.PointOutline, error) {
@@ -48,17 +48,24 @@ func (f *fake) PointOutline(_ context.Context, group string) (api.PointOutline, 
 	return api.PointOutline{All: len(all), Named: len(all) / 100, Points: all}, nil
 }
 
-func (f *fake) Snapshot(_ context.Context, group, point string) (api.Snapshot, error) {
+func (f *fake) Snapshot(ctx context.Context, group, point string) (api.Snapshot, error) {
+	if err := f.reach(ctx); err != nil {
+		return api.Snapshot{}, err
+	}
 	for _, p := range points(group) {
 		if p.Name == point || fmt.Sprint(p.Point.End) == point {
-			p.Volumes[0].Chunks = []api.ChunkCount{{Class: "SmallData", Bytes: 5}}
+			p.Volumes[0].Chunks = []api.ChunkCount{{Class: "SmallData", Bytes: (1 + p.Number%7) << 20}, {Class: "LargeData", Bytes: 1 << (16 + p.Number%11)}}
+			p.Number = p.Point.End
 			return p, nil
 		}
 	}
 	return api.Snapshot{}, fmt.Errorf("%w: point %q", api.ErrNotFound, point)
 }
 
-func (f *fake) Clones(context.Context) ([]api.Clone, error) {
+func (f *fake) Clones(ctx context.Context) ([]api.Clone, error) {
+	if err := f.reach(ctx); err != nil {
+		return nil, err
+	}
 	return []api.Clone{{ID: "c", Name: "look", Group: "gateway-1/main", Point: api.Point{Timeline: "t", End: 10}, Volumes: []api.CloneVolume{{Attach: api.Attach{NBD: "nbd://h/vm1@look"}}}}}, nil
 }
 
@@ -85,6 +92,9 @@ func (f *fake) Jobs() []api.Job {
 }
 
 func (f *fake) Alerts() api.Alerts {
+	if f.alerts != nil {
+		return api.Alerts{Items: f.alerts}
+	}
 	return api.Alerts{Items: []api.Alert{{State: "firing", Level: "error", Text: "node p2 does not answer", Action: "start it"}, {State: "resolved", Text: "is over"}},
 		Rules: []api.AlertRule{{Name: "lag", Limit: 60, Unit: "s", About: "how far a group lags"}}}
 }

@@ -24,6 +24,10 @@ type fake struct {
 	sessions  []api.Session
 	decisions []api.Decision
 	viewer    Viewer
+	machines  api.MachineList
+	failbacks []api.FailbackRun
+	alerts    []api.Alert
+	hangs     bool // queries for points and clones wait until they are canceled
 }
 
 var _ Source = (*fake)(nil)

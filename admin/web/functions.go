@@ -35,6 +35,8 @@ func (s *Site) functions() template.FuncMap {
 		"clock":         func(t time.Time) string { return t.Local().Format("15:04:05") },
 		"date":          dateText,
 		"iso":           func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+		"exact":         func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+		"failback":      failbackPath,
 		"percent":       percentText,
 		"ratio":         ratioText,
 		"group":         groupLabel,

@@ -9,7 +9,7 @@ import (
 )
 
 func (s *Site) overviewPage() *page {
-	return &page{path: "/{$}", file: "overview.html", nav: "overview", role: RoleViewer,
+	return &page{path: "/overview", file: "overview.html", nav: "overview", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
 			v.title = "Overview"
 			return nil

@@ -59,6 +59,15 @@ type visit struct {
 	cursor time.Time // up to which samples were sent
 }
 
+func (v *visit) query(name string) string { return strings.TrimSpace(v.http.URL.Query().Get(name)) }
+
+func (v *visit) atNode() bool { return v.status.Role == api.RoleProvider }
+
+// streams reports whether the browser has asked for server-sent events.
+func (v *visit) streams() bool {
+	return strings.Contains(v.http.Header.Get("Accept"), "text/event-stream")
+}
+
 // cachedResult is the cached result of a call that costs more than a status.
 type cachedResult struct {
 	at    time.Time
@@ -71,7 +80,7 @@ func cachedCall[T any](v *visit, key string, every time.Duration, read func() (T
 	m, ok := v.memory[key]
 	if !ok || time.Since(m.at) >= every {
 		value, err := read()
-		m = cachedResult{time.Now(), value, err}
+		m = cachedResult{time.Now(), value, v.explainOutage(err)}
 		v.memory[key] = m
 	}
 	value, _ := m.value.(T)
@@ -108,7 +117,7 @@ func (s *Site) serve(p *page) http.Handler {
 			return
 		}
 		err := v.begin(r.Context())
-		streams := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
+		streams := v.streams()
 		switch {
 		case err == nil && p.parts != nil && streams:
 			v.follow(w)
@@ -140,7 +149,9 @@ func (v *visit) begin(ctx context.Context) error {
 	if v.page.open == nil {
 		return nil
 	}
-	return v.page.open(ctx, v)
+	ctx, cancel := v.limitDuringOutage(ctx)
+	defer cancel()
+	return v.explainOutage(v.page.open(ctx, v))
 }
 
 // show renders the parts and the frame around them.
@@ -156,6 +167,8 @@ func (v *visit) show(ctx context.Context) (layoutData, error) {
 
 // render renders every part as it is now.
 func (v *visit) render(ctx context.Context) ([]rendered, error) {
+	ctx, cancel := v.limitDuringOutage(ctx)
+	defer cancel()
 	parts, err := v.page.parts(ctx, v)
 	if err != nil {
 		return nil, err

@@ -29,6 +29,9 @@ type pointView struct {
 	Rows   []pointVolume
 	Moment []api.Snapshot // the points of the same moment in all groups; empty for a single snapshot
 	Clones []api.Clone
+
+	Machine    string // the ID of the group, if it is the copy of a machine
+	Revertible bool
 }
 
 // pointVolume is a volume within a point.
@@ -61,6 +64,11 @@ func pointOf(ctx context.Context, v *visit) (pointView, error) {
 	} else if err == nil && slices.ContainsFunc(p.Volumes, func(x api.SnapshotVolume) bool { return !slices.Contains(g.Volumes, x.Name) }) {
 		view.Scope = g.Name + "/"
 	}
+	g, _ := v.group() // the points of a deleted group can still be shown
+	if g.Protection != nil || g.RoundSeconds > 0 {
+		view.Machine = g.ID
+	}
+	view.Revertible = !v.atNode() && !isCopied(g) && !g.Moved && g.Elsewhere == nil
 	for _, x := range p.Volumes {
 		view.Rows = append(view.Rows, pointVolume{x, barOf(x.Chunks)})
 	}

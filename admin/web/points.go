@@ -34,12 +34,15 @@ func pointsParts(ctx context.Context, v *visit, g api.Group) []part {
 	view := pointsView{Group: g, Operator: v.viewer.MayOperate(), Outage: v.status.Outage}
 	points, err := cachedCall(v, "points", pointsEvery, func() (p pointsView, err error) {
 		if o := view.Outage; o.Unreached() { // a query would delay the page
-			return p, api.Advise(fmt.Errorf("%w: %s", api.ErrUnavailable, o.Text()), api.ReconnectAction)
+			return p, outageError(o)
 		}
 		if p.Rows, p.Older, err = v.site.pageOf(ctx, g, 0); err != nil {
 			return p, err
 		}
 		o, err := v.site.opt.Source.PointOutline(ctx, g.ID)
+		if p.Older == 0 { // the cluster also counts the incomplete points of a first copy, which are not listed
+			o.All, o.Points = len(p.Rows), p.Rows
+		}
 		p.All, p.Named, p.Line = o.All, o.Named, lineOf(o.Points)
 		for i := range p.Line.Steps { // each point of the outline represents the same number of points
 			p.Line.Steps[i].Points = p.Line.Steps[i].Points * o.All / len(o.Points)

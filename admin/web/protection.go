@@ -39,3 +39,6 @@ func machineLabel(p api.Protection) stateLabel {
 	}
 	return stateLabel{"ok", "Protected"}
 }
+
+// isCopied reports whether a protector writes the volumes of a group, so that hosts and operators cannot change them.
+func isCopied(g api.Group) bool { return g.Protection != nil && !g.Protection.Ended() }

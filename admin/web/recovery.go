@@ -46,6 +46,22 @@ type planForms struct {
 	Name    string
 	Drilled time.Time // of the points that have passed a drill
 	Viewer  Viewer
+
+	Away       []string // its VMs at the standby site
+	FailedOver bool     // all its machines have started there
+}
+
+func (v *visit) planForms(p api.PlanStatus, runs []api.Run) planForms {
+	f := planForms{Name: p.Name, Drilled: p.DrilledPoints(), Viewer: v.viewer}
+	if p.Active != nil && p.Active.Kind != api.RunDrill {
+		return f // the form shows the progress of the failover
+	}
+	list, _ := v.site.opt.Source.MachineList() // without it, the failover remains on offer
+	f.Away = awayMachines(list, api.FailbackScope{Plan: p.Name})
+	if i := slices.IndexFunc(runs, func(r api.Run) bool { return r.Kind != api.RunDrill }); i >= 0 && len(f.Away) == len(p.Groups) {
+		f.FailedOver = runs[i].Result == api.ResultPassed || runs[i].Result == api.ResultStarted
+	}
+	return f
 }
 
 func planParts(ctx context.Context, v *visit) ([]part, error) {
@@ -66,8 +82,33 @@ func planParts(ctx context.Context, v *visit) ([]part, error) {
 	if len(runs) > 0 {
 		latest = v.runView(runs[0])
 	}
-	return []part{{"readiness", "readiness", p}, {"latest", "run", latest}, {"forms", "planforms", planForms{p.Name, p.DrilledPoints(), v.viewer}},
-		{"runs", "runs", runs}, {"source", "plansource", p.Source}}, nil
+	return []part{{"readiness", "readiness", p}, {"latest", "run", latest}, {"forms", "planforms", v.planForms(p, runs)},
+		{"runs", "runs", runs}, {"source", "plansource", planFile{Name: p.Name, Source: p.Source, Editable: v.viewer.MayAdminister()}}}, nil
+}
+
+// planFile is the text of a stored plan, or the draft of a new one.
+type planFile struct {
+	Name, Source    string
+	Draft, Editable bool
+}
+
+func (s *Site) planEditorPage() *page {
+	return &page{path: "/plan-editor", file: "planeditor.html", nav: "recovery", role: RoleAdmin, open: openPlanEditor}
+}
+
+func openPlanEditor(ctx context.Context, v *visit) error {
+	list, err := v.plans(ctx)
+	if err != nil {
+		return err
+	}
+	name := v.query("name")
+	if i := slices.IndexFunc(list.Items, func(p api.PlanStatus) bool { return p.Name == name }); i >= 0 {
+		v.title, v.model = "Edit plan "+name, planFile{Name: name, Source: list.Items[i].Source}
+		return nil
+	}
+	draft, err := v.site.opt.Source.DraftPlan(ctx, name)
+	v.title, v.model = "New plan "+name, planFile{Name: name, Source: draft.Source, Draft: true}
+	return err
 }
 
 func (s *Site) runPage() *page {

@@ -10,11 +10,12 @@ import (
 	"sync"
 )
 
-// Site serves the pages of one process. Its only state is the history of recent rates.
+// Site serves the pages of one process. Its only state is the history of recent rates, and a cache.
 type Site struct {
 	opt     Options
 	assets  *assets
 	history *history
+	changes changeCache
 	pages   []*page
 	problem templates       // the error page
 	ctx     context.Context // ends the streams and the sampler
@@ -53,10 +54,12 @@ func (s *Site) Wait() { s.work.Wait() }
 // Routes lists the paths of the site. All are read by GET.
 func (s *Site) Routes() []Route {
 	routes := []Route{{Path: "/assets/{file...}", Handler: s.assets}}
+	handlers := map[string]http.Handler{}
 	for _, p := range s.pages {
-		routes = append(routes, Route{Path: p.path, Handler: s.serve(p)})
+		handlers[p.path] = s.serve(p)
+		routes = append(routes, Route{Path: p.path, Handler: handlers[p.path]})
 	}
-	return routes
+	return append(routes, Route{Path: "/{$}", Handler: s.firstPage(handlers["/machines"], handlers["/overview"])})
 }
 
 // templates returns the templates of a page: the layout, what pages share, and its own.
@@ -67,7 +70,7 @@ type templates func() (*template.Template, error)
 func (s *Site) parseOnce(file string) templates {
 	return sync.OnceValues(func() (*template.Template, error) {
 		return template.New(file).Funcs(s.functions()).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html",
-			"templates/machines.html", path.Join("templates", file))
+			"templates/machineparts.html", path.Join("templates", file))
 	})
 }
 

@@ -48,6 +48,16 @@ type Source interface {
 	// Runs lists the runs of a recovery plan, the newest first.
 	Runs(ctx context.Context, plan string) ([]api.Run, error)
 	PointFiles(ctx context.Context, group, point, volume, path string, limit int) (api.PointFiles, error)
+
+	// MachineList answers at once, even during an outage.
+	MachineList() (api.MachineList, error)
+	// DraftPlan returns a plan file for the groups that are in no other plan.
+	DraftPlan(ctx context.Context, name string) (api.PlanSet, error)
+	// FailbackRuns lists the latest failbacks, the newest first.
+	FailbackRuns(ctx context.Context) ([]api.FailbackRun, error)
+	// PreviewRestore and PreviewFailback describe what a request would do to a gateway's host. They change nothing.
+	PreviewRestore(ctx context.Context, machine string, in api.MachineRestore) (api.MachineRestored, error)
+	PreviewFailback(ctx context.Context, scope api.FailbackScope, dir string) (api.FailbackRun, error)
 }
 
 // Viewer is the user who requests a page.

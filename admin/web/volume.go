@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,7 @@ type volumeFrame struct {
 	Packaging api.Packaging
 	New       bool        // no host has used the volume, so the attach instructions are expanded
 	Access    *api.Access // nil where the rules cannot be changed
+	Copied    bool        // it is the copy of a protected machine's disk
 }
 
 // HasContent reports whether the volume is known to hold data, so that the page must not suggest formatting it.
@@ -60,6 +62,7 @@ func openVolume(ctx context.Context, v *visit) error {
 	if a, err := v.site.opt.Source.Access(ctx, x.Name); err == nil {
 		f.Access = &a
 	}
+	f.Copied = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return g.Has(x) && isCopied(g) })
 	v.model = f
 	return nil
 }

@@ -68,9 +68,10 @@
     object[last] = value;
   }
 
-  // fill replaces each "{name}" in a URL with the value of that field.
+  // fill replaces each "{name}" in a URL with the value of that field of the form, or else of the answer, where it may be nested.
   function fill(address, form, answer) {
-    return address.replace(/\{([a-z_]+)\}/g, (_, name) => encodeURIComponent(form.elements[name]?.value ?? answer?.[name] ?? ""));
+    const answered = (name) => name.split(".").reduce((object, key) => object?.[key], answer);
+    return address.replace(/\{([a-z_.]+)\}/g, (_, name) => encodeURIComponent(form.elements[name]?.value ?? answered(name) ?? ""));
   }
 
   function headers(long, job) {
@@ -157,6 +158,7 @@
     p.classList.add("bad");
     p.textContent = e.message;
     if (!(field instanceof Element)) return;
+    field.closest("details")?.setAttribute("open", "");
     p.id = "wrong-" + (field.id || field.name);
     field.setAttribute("aria-invalid", "true");
     field.setAttribute("aria-errormessage", p.id);
@@ -197,8 +199,9 @@
   function after(form, answer) {
     if (form.dataset.then) {
       const to = new URL(fill(form.dataset.then, form, answer), location.href);
+      const samePage = to.pathname === location.pathname && to.search === location.search;
       location.assign(to);
-      if (to.hash && to.pathname === location.pathname) location.reload(); // changing only the fragment does not reload the page
+      if (to.hash && samePage) location.reload(); // changing only the fragment does not reload the page
       return;
     }
     tell(form, form.dataset.done || "Done.");
@@ -218,10 +221,12 @@
   async function show(form) {
     form.dataset.running = "";
     try {
-      const report = progressOf(form);
+      const report = progressOf(form), place = document.getElementById(form.dataset.place);
+      place.replaceChildren(); // an earlier confirmation must not outlast a refused request
       const { kind, data } = await stream(form.dataset.show + "?" + new URLSearchParams(new FormData(form)), report);
       if (kind === "problem") throw new Error(problemText(data));
-      document.getElementById(form.dataset.place).innerHTML = data;
+      place.innerHTML = data;
+      place.querySelector("[data-focus]")?.focus();
       form.querySelector(":scope > .outcome")?.remove();
     } catch (e) {
       refuse(form, e);

@@ -17,10 +17,12 @@ const Weir = { onSamples: null };
   function replace(id, html) {
     const part = document.getElementById(id);
     if (!part || busy(part)) return false;
+    const fresh = document.createElement("template");
+    fresh.innerHTML = html;
+    for (const d of part.querySelectorAll("details[open][id]")) fresh.content.getElementById(d.id)?.setAttribute("open", "");
+    if (fresh.innerHTML === part.innerHTML) return true; // a new stream sends every part, which must not empty a form
     const at = part.contains(document.activeElement) ? document.activeElement.id : "";
-    const open = [...part.querySelectorAll("details[open][id]")].map((d) => d.id);
-    part.innerHTML = html;
-    for (const d of open) document.getElementById(d)?.setAttribute("open", "");
+    part.replaceChildren(fresh.content);
     if (at) document.getElementById(at)?.focus({ preventScroll: true });
     if (window.htmx) htmx.process(part);
     return true;
@@ -37,6 +39,9 @@ const Weir = { onSamples: null };
     const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
     const at = document.activeElement?.id;
+    document.title = fresh.title;
+    const links = fresh.querySelector(".top nav");
+    if (links) document.querySelector(".top nav").replaceWith(links);
     document.getElementById("main").replaceWith(fresh.getElementById("main"));
     if (window.htmx) htmx.process(document.getElementById("main"));
     if (at) document.getElementById(at)?.focus({ preventScroll: true });

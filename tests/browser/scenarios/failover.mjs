@@ -64,6 +64,7 @@ await scenario(async () => {
   });
 
   await step("a gateway that is online is not failed over lightly", page, async () => {
+    await page.getByRole("link", { name: "Recovery", exact: true }).click();
     await page.getByRole("link", { name: "Fail over", exact: true }).click();
     await sees(page, "main", "is not known to be gone");
     if (await page.locator("input:checked").count()) throw new Error("a group of a running gateway is selected");

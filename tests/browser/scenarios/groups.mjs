@@ -73,6 +73,8 @@ await scenario(async () => {
     await sees(page, "#enrollment", /weir protect server db .*--gateway https:\/\/proxy.example:8480/);
     await accessible(page, "enrollment");
     await page.goto("/");
+    await sees(page, "#machines tbody tr", /db server(?!Protected)/);
+    await follow("Storage");
     await sees(page, "#fleet tbody tr", /db server.*Not protected.*none yet/);
     await accessible(page, "overview-enrolled");
   });

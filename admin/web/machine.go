@@ -1,0 +1,104 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func (s *Site) machinePage() *page {
+	return &page{path: "/machines/{machine}", file: "machine.html", nav: "machines", role: RoleViewer, open: openMachine, parts: machineParts}
+}
+
+// machineDetail is a machine on its own page.
+type machineDetail struct {
+	machineRow
+	Own     api.Group   // its group at this daemon; zero if there is none
+	Gateway gatewayLink // the gateway that has its group
+	Viewer  Viewer
+
+	Point   *api.Snapshot // the selected recovery point
+	Problem *api.Problem  // why that point cannot be shown
+}
+
+// CopiedHere reports whether this daemon receives the machine's rounds.
+func (m machineDetail) CopiedHere() bool { return isCopied(m.Own) }
+
+// Restorable reports whether the machine's gateway can put it back to a recovery point.
+func (m machineDetail) Restorable() bool {
+	return m.Kind == api.SourceVM && !m.Away && m.State != api.MachineRetired
+}
+
+// CanFailBack reports whether the machine is a VM at the standby site.
+func (m machineDetail) CanFailBack() bool { return canFailBack(m.MachineStatus) }
+
+// machine returns the machine that the page is about, which the path gives by its name or the ID of its group.
+func (v *visit) machine() (machineDetail, error) {
+	list, err := v.site.opt.Source.MachineList()
+	if err != nil {
+		return machineDetail{}, err
+	}
+	name := v.http.PathValue("machine")
+	i := slices.IndexFunc(list.Items, func(m api.MachineStatus) bool { return m.Name == name || m.GroupID == name })
+	if i < 0 {
+		return machineDetail{}, fmt.Errorf("%w: machine %q", api.ErrNotFound, name)
+	}
+	m := list.Items[i]
+	gateway, _, _ := strings.Cut(m.Group, "/")
+	own, _ := v.status.Group(m.GroupID) // a gateway also lists machines that have left it
+	return machineDetail{machineRow: v.machineRow(m), Own: own, Gateway: v.gatewayLink(list, gateway), Viewer: v.viewer}, nil
+}
+
+func openMachine(ctx context.Context, v *visit) error {
+	m, err := v.machine()
+	if err != nil {
+		return err
+	}
+	if label := v.query("point"); label != "" {
+		if p, err := v.site.opt.Source.Snapshot(ctx, m.GroupID, label); err != nil {
+			m.Problem = api.ProblemOf(v.explainOutage(err))
+		} else {
+			m.Point = &p
+		}
+	}
+	v.title, v.model = m.Name, m
+	return nil
+}
+
+// machineParts keeps changing figures out of the parts "actions" and "selected", so that their forms are not replaced while in use.
+func machineParts(ctx context.Context, v *visit) ([]part, error) {
+	m, err := v.machine()
+	if err != nil {
+		return []part{{"alerts", "problem", api.ProblemOf(err)}}, nil
+	}
+	opened := v.model.(machineDetail)
+	m.Point, m.Problem = opened.Point, opened.Problem
+	return []part{{"alerts", "banners", groupBanners(m.Own, v.status.Alerts)}, {"activity", "activity", activityOf(v.status, m.GroupID)},
+		{"state", "machinestate", m}, {"actions", "machineactions", m}, {"timeline", "machinetimeline", v.timeline(ctx, m)},
+		{"selected", "selectedpoint", m}}, nil
+}
+
+// restorePreview is the confirmation of a restore.
+type restorePreview struct {
+	api.MachineRestored
+	Group   string
+	Request api.MachineRestore
+}
+
+// restoreFragment describes what a restore would do, with the form that carries out exactly that request.
+func (s *Site) restoreFragment() *page {
+	return &page{path: "/machines/{machine}/restore", file: "restore.html", nav: "machines", role: RoleAdmin, fragment: true,
+		long: func(ctx context.Context, v *visit, _ func(api.Progress)) (any, error) {
+			m, err := v.machine()
+			if err != nil {
+				return nil, err
+			}
+			in := api.MachineRestore{Point: v.query("point"), Digest: v.query("digest"), As: v.query("as")}
+			plan, err := s.opt.Source.PreviewRestore(ctx, m.Own.Name, in)
+			in.Stop = plan.Running && in.As == ""
+			return restorePreview{plan, m.Own.Name, in}, err
+		}}
+}

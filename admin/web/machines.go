@@ -1,0 +1,172 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// machineRowsMax limits each table of the page Machines, which the browser lays out again every second.
+const machineRowsMax = 100
+
+// firstPage serves the machines if there are any, and otherwise the overview of the storage.
+func (s *Site) firstPage(machines, overview http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		list, _ := s.opt.Source.MachineList() // the overview explains a daemon that has not started
+		if slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" }) ||
+			slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return len(h.Unprotected) > 0 }) {
+			machines.ServeHTTP(w, r)
+		} else {
+			overview.ServeHTTP(w, r)
+		}
+	})
+}
+
+func (s *Site) machinesPage() *page {
+	return &page{path: "/machines", file: "machines.html", nav: "machines", role: RoleViewer, parts: machinesParts,
+		open: func(_ context.Context, v *visit) error {
+			v.title, v.model = "Machines", v.query("find")
+			return nil
+		}}
+}
+
+// machineRow is a machine with its state in words.
+type machineRow struct {
+	api.MachineStatus
+	Word   stateLabel
+	AtNode bool
+}
+
+var machineMarks = map[api.MachineState]string{api.MachineProtected: "ok", api.MachineRetired: "idle", api.MachineOverdue: "bad",
+	api.MachineUnprotected: "bad", api.MachineTwoCopies: "bad"}
+
+func (v *visit) machineRow(m api.MachineStatus) machineRow {
+	text := strings.ReplaceAll(string(cmp.Or(m.State, api.MachineUnknown)), "-", " ")
+	return machineRow{m, stateLabel{cmp.Or(machineMarks[m.State], "warn"), sentence(text)}, v.atNode()}
+}
+
+// NeedsAttention reports whether the machine is neither protected nor retired.
+func (m machineRow) NeedsAttention() bool { return m.Word.Mark == "bad" || m.Word.Mark == "warn" }
+
+func (m machineRow) urgency() int {
+	return slices.Index([]string{"idle", "ok", "warn", "bad"}, m.Word.Mark)
+}
+
+// unprotectedRow is a VM that nothing copies.
+type unprotectedRow struct {
+	api.UnprotectedVM
+	Host gatewayLink
+}
+
+// inventory is the content of the page Machines.
+type inventory struct {
+	Rows []machineRow
+	VMs  []unprotectedRow
+
+	All, Attention, Unprotected int // counted without regard to the search
+	Omitted                     int // matches that have no row
+	Attached                    int // groups of volumes that belong to no machine
+
+	Find                 string
+	Stale, AtNode, Admin bool
+}
+
+func (v *visit) inventory(list api.MachineList) inventory {
+	out := inventory{All: len(list.Items), Find: v.query("find"), Stale: list.Stale, AtNode: v.atNode(), Admin: v.viewer.MayAdminister()}
+	words := strings.Fields(strings.ToLower(out.Find))
+	matches := func(fields ...string) bool {
+		text := strings.ToLower(strings.Join(fields, " "))
+		return !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(text, w) })
+	}
+	hasMachine := map[string]bool{}
+	for _, m := range list.Items {
+		row := v.machineRow(m)
+		hasMachine[m.GroupID] = true
+		if row.NeedsAttention() {
+			out.Attention++
+		}
+		if matches(m.Name, m.Live.Where(), m.Live.Host, m.Live.Domain, m.Plan, row.Word.Text) {
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	slices.SortStableFunc(out.Rows, func(a, b machineRow) int { return b.urgency() - a.urgency() })
+	for _, h := range list.Hosts {
+		link := v.gatewayLink(list, h.Gateway)
+		for _, vm := range h.Unprotected {
+			out.Unprotected++
+			if matches(vm.Name, h.Gateway, h.Hostname, "unprotected") {
+				out.VMs = append(out.VMs, unprotectedRow{vm, link})
+			}
+		}
+	}
+	for _, g := range v.status.Groups {
+		if !hasMachine[g.ID] && len(g.Volumes) > 0 {
+			out.Attached++
+		}
+	}
+	if v.query("all") == "" {
+		found := len(out.Rows) + len(out.VMs)
+		out.Rows, out.VMs = out.Rows[:min(len(out.Rows), machineRowsMax)], out.VMs[:min(len(out.VMs), machineRowsMax)]
+		out.Omitted = found - len(out.Rows) - len(out.VMs)
+	}
+	return out
+}
+
+// banners returns the system's banners. They report no problems only if the rows show none.
+func (in inventory) banners(st api.Status) banners {
+	out := systemBanners(st)
+	switch {
+	case out.Summary.Mark != "ok":
+	case in.Attention > 0:
+		out.Summary = stateLabel{"warn", english.Plural(in.Attention, "machine needs", "machines need") + " attention."}
+	case in.Stale:
+		out.Summary = stateLabel{"warn", "The cluster does not answer."}
+	case in.Unprotected > 0:
+		out.Summary = stateLabel{"warn", english.Plural(in.Unprotected, "VM is", "VMs are") + " not protected."}
+	case in.All > 0:
+		out.Summary.Text = "No problems."
+	}
+	return out
+}
+
+func machinesParts(_ context.Context, v *visit) ([]part, error) {
+	list, err := v.site.opt.Source.MachineList()
+	in := v.inventory(list)
+	table := part{"machines", "inventory", in}
+	if err != nil {
+		table = part{"machines", "problem", api.ProblemOf(err)}
+	}
+	next := part{"next", "nothing", nil}
+	if steps, incomplete := nextStepsOf(v.status, hasReceivers(v)); incomplete {
+		next = part{"next", "nextsteps", steps}
+	}
+	return []part{{"health", "banners", in.banners(v.status)}, {"activity", "activity", activityOf(v.status, "")}, table, next}, nil
+}
+
+// activity lists the drills, failovers and failbacks that are in progress.
+type activity struct {
+	Runs      []api.RunSummary
+	Failbacks []api.FailbackRun
+}
+
+// activityOf returns the activity that involves a group, or all activity if groupID is empty.
+func activityOf(st api.Status, groupID string) (out activity) {
+	plan, _ := api.PlanOf(st.Plans, groupID)
+	for _, p := range st.Plans {
+		if p.Active != nil && (groupID == "" || p.Name == plan) {
+			out.Runs = append(out.Runs, *p.Active)
+		}
+	}
+	for _, r := range st.Failbacks {
+		if groupID == "" || slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID }) {
+			out.Failbacks = append(out.Failbacks, r)
+		}
+	}
+	return out
+}

@@ -1,0 +1,155 @@
+package web
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// expectPage checks that a page has the texts in this order. A text that begins with "!" must occur nowhere.
+func expectPage(t *testing.T, site http.Handler, path string, texts ...string) {
+	t.Helper()
+	body := get(t, site, path).Body.String()
+	if m := inline.FindString(body); m != "" || strings.Contains(body, "ZgotmplZ") {
+		t.Errorf("%s has inline code %q, or a value that the template has refused", path, m)
+	}
+	rest := body
+	for _, text := range texts {
+		if unwanted, ok := strings.CutPrefix(text, "!"); ok {
+			if strings.Contains(body, unwanted) {
+				t.Errorf("%s has %q", path, unwanted)
+			}
+		} else if _, after, found := strings.Cut(rest, text); found {
+			rest = after
+		} else {
+			t.Errorf("%s lacks %q, or has it too early", path, text)
+		}
+	}
+}
+
+func TestMachinesPage(t *testing.T) {
+	f := withMachines(api.RoleProvider, 400)
+	site := newSite(t, f)
+	expectPage(t, site, "/", "<h1>Machines", "No problems", "gateway gw1", "up to 12s", "passed", "Show 300 more", `!href="/volumes"`)
+	expectPage(t, site, "/overview", `href="/volumes"`)
+	f.machines.Hosts[0].Unprotected = []api.UnprotectedVM{{Name: "a&b"}}
+	expectPage(t, site, "/", "1 VM is not protected", "!No problems", "https://gw1.example:8480/protect?vm=a%26b")
+	f.machines.Items[399].State = api.MachineOverdue
+	expectPage(t, site, "/", "1 machine needs attention", ">web399<", ">web0<")
+	expectPage(t, site, "/machines?find=KVM1+web25", "1 machine needs attention", ">web250<", "!>web399<", "!a&amp;b")
+	expectPage(t, site, "/machines?all=1", ">web398<")
+}
+
+func TestLinksToGateways(t *testing.T) {
+	f := withMachines(api.RoleProvider, 1)
+	site := newSite(t, f)
+	for _, c := range []struct{ browser, page, want string }{
+		{"p1:8480", "https://0.0.0.0:8480/", "https://kvm1:8480/protect"},
+		{"p1:8480", "http://127.0.0.1:8482/", "not known here"},
+		{"localhost:8480", "http://127.0.0.1:8480/", "not known here"},
+		{"localhost:8480", "http://127.0.0.1:8482/", "http://127.0.0.1:8482/protect"},
+		{"p1:8480", "", "not known here"},
+	} {
+		f.machines.Hosts[0].Page = c.page
+		expectPage(t, site, "http://"+c.browser+"/protect", c.want)
+	}
+}
+
+func TestTimeline(t *testing.T) {
+	f, all := withMachines(api.RoleProvider, 1), points("g0")
+	passed := all[5].Point
+	passed.Time = all[5].Time
+	f.status.Plans = []api.PlanSummary{{Name: "shop", Groups: []api.PlanGroup{{ID: "g0", Passed: passed}}}}
+	f.alerts = []api.Alert{{Rule: api.RuleScrambled, Group: "web0", Since: all[2].Time.Add(time.Second)}, {Rule: api.RuleScrambled, Group: "other", Since: all[3].Time}}
+	site := newSite(t, f)
+	expectPage(t, site, "/machines/web0", "bar-9950", "landmark drill", "bar-9960", "bar-9980", "landmark alert", "bar-9990", "landmark snapshot",
+		`<rect class="LargeData"`, "?before=9510", "Snapshot name-100<", "!alert-9970")
+	expectPage(t, site, "/machines/web0?point=500", "bar-500", `aria-current="true"`, "bar-510", "/groups/g0/points/500/files?volume=vm1",
+		`value="2023-11-14T23:03:20Z"`, "https://gw1.example:8480/machines/g0?point=500", "!Review restore")
+	expectPage(t, site, "/machines/web0?point=3", "Current state", "There is no point")
+}
+
+func TestOnlyActionsThatApply(t *testing.T) {
+	f := withMachines(api.RoleGateway, 2)
+	f.machines.Items[1].Away = true
+	site := newSite(t, f)
+	expectPage(t, site, "/machines/web0?point=500", "Create snapshot", "Review restore", "!Fail back", "!Run drill")
+	expectPage(t, site, "/machines/web1?point=500", "Fail back", "!Review restore")
+	expectPage(t, site, "/machines/g0/restore?point=500&digest=d", "will be shut down", "/images/web.qcow2", "/machines/web0/restore", `value="d"`, `name="stop"`, "data-confirm")
+	expectPage(t, site, "/machines/g0/restore?point=500&as=old", "The original is not changed", `!name="stop"`)
+	expectPage(t, site, "/groups/g0/points/500", "/machines/g0?point=500", "!Revert the volume")
+	expectPage(t, site, "/volumes/vm0", "Sensitivity", "!Attach it", "!Grow to", "!Move the volume")
+	expectPage(t, site, "/protect?vm=db", "POST /api/v1/vms", `value="db"`)
+	f.viewer.Role = RoleOperator
+	for _, path := range []string{"/machines/g0/restore?point=500", "/failback/effects?plan=shop", "/plan-editor?name=shop"} {
+		expectPage(t, site, path, "needs the role admin")
+	}
+	f.viewer.Role = RoleViewer
+	for _, path := range []string{"/machines/web0?point=500", "/protect", "/failback?plan=shop"} {
+		expectPage(t, site, path, "you need the role", `!data-call="POST`, "!data-show")
+	}
+}
+
+func TestPlanEditor(t *testing.T) {
+	site := newSite(t, withMachines(api.RoleProvider, 1))
+	expectPage(t, site, "/plan-editor?name=mail", "New plan mail", "PUT /api/v1/recovery/plans/mail", "name: mail")
+	expectPage(t, site, "/plan-editor?name=shop", "Edit plan shop", "!steps: []")
+}
+
+func TestFailbackPage(t *testing.T) {
+	const path = "/failback?plan=shop"
+	node, gateway := withMachines(api.RoleProvider, 1), withMachines(api.RoleGateway, 1)
+	atNode, atGateway := newSite(t, node), newSite(t, gateway)
+	expectPage(t, atNode, path, "No VM of plan shop", "!Start failback")
+	node.machines.Items[0].Away = true
+	expectPage(t, atNode, "/recovery/shop", path)
+	expectPage(t, atNode, path, "Start failback")
+	runs := []api.FailbackRun{{FailbackScope: api.FailbackScope{Plan: "shop"}, Stage: api.StageWaiting, WaitsFor: []string{"gw1"}, Machines: []api.FailbackMachine{{Name: "web0"}}}}
+	node.failbacks, gateway.failbacks = runs, runs
+	expectPage(t, atNode, path, "https://gw1.example:8480"+path, "Cancel failback", "!Start failback", "!Review failback")
+	expectPage(t, atGateway, "/failback?machine=web0", `name="plan" value="shop"`, "Review failback")
+	expectPage(t, atGateway, "/failback/effects?plan=shop", "is powered off", `value="7/digest"`, `data-confirm="shop"`)
+	runs[0].Stage, runs[0].WaitsFor = api.StageHeld, nil
+	expectPage(t, atNode, path, "Shut down and switch")
+	runs[0].Stage = api.StageStarting
+	expectPage(t, atNode, path, "being started at home", "!data-call")
+}
+
+func TestPagesDoNotWaitForTheCluster(t *testing.T) {
+	f := withMachines(api.RoleGateway, 1)
+	f.hangs = true
+	site := newSite(t, f)
+	expectPage(t, site, "/machines/web0", "Current state", "Waiting for the cluster")
+	f.change(func(st *api.Status) { st.Outage = &api.Outage{Reason: "no route"} })
+	expectPage(t, site, "/machines/web0?point=500", "Current state", "no route")
+	expectPage(t, site, "/groups/g0/points/500", "no route")
+	expectPage(t, site, "/groups/g0", "not known at the moment")
+}
+
+func TestFailoverIsOfferedUntilItHasSucceeded(t *testing.T) {
+	f := withMachines(api.RoleProvider, 1)
+	v := &visit{site: &Site{opt: Options{Source: f}}}
+	plan := api.PlanStatus{PlanSummary: api.PlanSummary{Name: "shop", Groups: []api.PlanGroup{{ID: "g0"}}}}
+	for _, c := range []struct {
+		result        string
+		away, offered bool
+	}{{api.ResultFailed, true, true}, {api.ResultPassed, true, false}, {api.ResultPassed, false, true}} {
+		f.machines.Items[0].Away = c.away
+		runs := []api.Run{failedDrill, {RunSummary: api.RunSummary{Kind: api.RunFailover, Result: c.result}}}
+		if offered := !v.planForms(plan, runs).FailedOver; offered != c.offered {
+			t.Errorf("%+v: offered is %v", c, offered)
+		}
+	}
+}
+
+func BenchmarkMachinesPage(b *testing.B) {
+	site := newSite(b, withMachines(api.RoleProvider, 400))
+	size := 0
+	for b.Loop() {
+		size = get(b, site, "/").Body.Len()
+	}
+	b.ReportMetric(float64(size), "bytes/page")
+}
