@@ -50,8 +50,8 @@ export async function open(options = {}) {
 export const password = "correct horse 7";
 
 // firstLogin makes the first user, with the link that the daemon printed.
-export async function firstLogin(page) {
-  await page.goto(facts.setup);
+export async function firstLogin(page, link = facts.setup) {
+  await page.goto(link);
   await accessible(page, "setup");
   await page.getByLabel("Password", { exact: true }).fill(password);
   await page.getByLabel("Repeat the password").fill(password);

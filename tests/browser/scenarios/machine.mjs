@@ -1,0 +1,139 @@
+// The life of a VM, at a provider node and at the gateway of its host.
+import { readFileSync } from "node:fs";
+import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
+
+process.env.LIBVIRT_AUTOSTART = "0"; // virsh must not start a daemon of its own
+
+const offset = 2 << 20, length = 64 << 10;
+
+async function virsh(uri, ...args) {
+  const { code, out } = await run("virsh", "-c", uri, ...args).done;
+  if (code !== 0) throw new Error(out);
+  return out.trim();
+}
+
+// write fills a range of the disk of the one VM that runs on a host.
+async function write(uri, byte) {
+  const domain = await virsh(uri, "list", "--name");
+  for (const command of [`write -P ${byte} ${offset} ${length}`, "flush"]) {
+    await virsh(uri, "qemu-monitor-command", domain, "--hmp", `qemu-io -d virtio-disk0/virtio-backend "${command}"`);
+  }
+}
+
+function expectImage(byte) {
+  const range = readFileSync(facts.image).subarray(offset, offset + length);
+  if (!range.equals(Buffer.alloc(length, byte))) throw new Error(`the range in the image starts with ${range[0]}, and should be filled with ${byte}`);
+}
+
+const link = (page, name) => page.getByRole("link", { name, exact: true }).first();
+const press = (page, name) => page.getByRole("button", { name, exact: true }).click();
+
+async function confirm(page, word, name) {
+  await page.locator("form", { has: page.getByRole("button", { name, exact: true }) }).getByLabel("to confirm").fill(word);
+  await press(page, name);
+}
+
+await scenario(async () => {
+  const node = await open(), gateway = await open(); // daemons on one computer would share their cookies
+  const toGateway = async (name) => gateway.goto(await link(node, `${name} at gateway gw1`).getAttribute("href"));
+  const toMachine = async (page) => {
+    await link(page, "Machines").click();
+    await page.locator("#machines").getByRole("link", { name: "web", exact: true }).click();
+  };
+  const snapshot = async (name) => {
+    await toMachine(gateway);
+    await gateway.getByText("Create a snapshot").click();
+    await gateway.getByLabel("Snapshot name").fill(name);
+    await press(gateway, "Create snapshot");
+    await sees(gateway, ".landmarks", `Snapshot ${name}`);
+  };
+
+  await step("the VM is protected", gateway, async () => {
+    await firstLogin(node);
+    await firstLogin(gateway, facts.gatewaySetup);
+    await link(node, "Machines").click();
+    await link(node, "Protect a machine").click();
+    await toGateway("Protect a machine");
+    await gateway.getByLabel("Name in libvirt").fill("web");
+    await gateway.getByLabel("Seconds between").fill("5");
+    await gateway.getByLabel("Directory for standby disks").fill(facts.disks);
+    await gateway.getByText("More settings").click();
+    await gateway.getByLabel("URI of libvirt").fill(facts.home);
+    await gateway.getByLabel("Scratch directory").fill(facts.scratch);
+    await accessible(gateway, "protect");
+    await press(gateway, "Start protection");
+    await sees(gateway, "#machines tbody tr", /web.*Protected/);
+    await node.goto("/");
+    await sees(node, "#machines tbody tr", /web.*Protected.*gateway gw1.*in no plan/);
+    await accessible(node, "machines");
+    await write(facts.home, 1);
+    await snapshot("good");
+  });
+
+  await step("a plan is written", node, async () => {
+    await link(node, "Recovery").click();
+    await node.getByLabel("Name of the plan").fill("shop");
+    await press(node, "Draft plan");
+    const file = node.getByLabel("Plan file"), draft = await file.inputValue();
+    await file.fill(draft.replace("check: []", "check: hook missing"));
+    await press(node, "Save plan");
+    await sees(node, ".outcome.bad", "no plan was stored");
+    await file.fill(draft.replace("check: []", "check: hook probe").replace(/^drill:.*\n/m, ""));
+    await press(node, "Save plan");
+    await sees(node, "#readiness .word.ok", "ready");
+  });
+
+  await step("a point of the timeline is drilled", node, async () => {
+    await toMachine(node);
+    await link(node, "Snapshot good").click();
+    await press(node, "Run drill");
+    await sees(node, "#latest .cardhead", /Drill.*passed/s);
+    await press(node, "End drill");
+    await sees(node, "#latest", /^(?!.*Its machines).*passed/s);
+    await toMachine(node);
+    await link(node, "Passed a drill").click();
+    await sees(node, "#selected h2", "Snapshot good");
+    await accessible(node, "machine");
+  });
+
+  await step("the VM is restored to that point", gateway, async () => {
+    await write(facts.home, 2);
+    await toGateway("Restore");
+    await press(gateway, "Review restore");
+    await sees(gateway, "#preview", /will be shut down.*web\.raw/s);
+    await accessible(gateway, "restore");
+    expectImage(2);
+    await confirm(gateway, "web", "Restore machine");
+    await sees(gateway, "#preview .outcome", "is restored and verified");
+    expectImage(1);
+    await virsh(facts.home, "start", "web");
+    await snapshot("restored");
+  });
+
+  await step("the plan is failed over", node, async () => {
+    await virsh(facts.home, "destroy", "web");
+    await link(node, "Fail over plan shop").click();
+    await node.getByLabel("Fail over although").check();
+    await confirm(node, "shop", "Fail over plan");
+    await sees(node, "#latest .cardhead", /Failover.*passed/s);
+    await node.locator("#h-failover").waitFor({ state: "detached" });
+    await write(facts.standby, 3);
+    await toMachine(node);
+    await sees(node, "#state", /Failed over.*node p1/s);
+  });
+
+  await step("the plan is failed back", node, async () => {
+    await link(node, "Fail back plan shop").click();
+    await confirm(node, "shop", "Start failback");
+    await toGateway("Authorize");
+    await press(gateway, "Review failback");
+    await sees(gateway, "#preview", /overwritten.*web\.raw/s);
+    await accessible(gateway, "authorize");
+    expectImage(1);
+    await confirm(gateway, "shop", "Authorize failback");
+    await sees(node, "#progress .word", "done");
+    expectImage(3);
+    await link(node, "Machines").click();
+    await sees(node, "#machines tbody tr", /web.*Protected.*gateway gw1/);
+  });
+});
