@@ -26,8 +26,8 @@ type Package struct {
 // External reports whether the package's tests only drive other processes or read the source, so that the race
 // detector would see no product code.
 func (p *Package) External() bool {
-	return p.Path == "tests/system" || p.Path == "tests/operator" || p.Path == "tests/administrator" || p.Path == "tests/browser" || p.Path == "tests/lint" ||
-		p.Path == "tests/packaged" || p.Path == "tests/follow"
+	name, ok := strings.CutPrefix(p.Path, "tests/")
+	return ok && slices.Contains([]string{"system", "operator", "administrator", "browser", "lint", "packaged", "follow", "restore"}, name)
 }
 
 // Race reports whether a test of the package runs with the race detector in the tier.
