@@ -130,7 +130,8 @@ func (r *serverRig) cutOver() {
 	r.startWriter()
 	r.awaitPoint("the repair")
 	r.sh(killWriter + `sysctl -qw vm.dirty_writeback_centisecs=0
-		mke2fs -q /mnt/nvme0n1/inner 1M; mkdir /mnt/inner; mount -t ext4 -o loop /mnt/nvme0n1/inner /mnt/inner`)
+		dd if=/dev/zero of=/mnt/nvme0n1/inner bs=1M count=1; mke2fs -q -F /mnt/nvme0n1/inner
+		mkdir /mnt/inner; mount -t ext4 -o loop /mnt/nvme0n1/inner /mnt/inner`)
 	r.weir("migrate", "start", "db", "--wait")
 	r.sh("echo the last unsynced write >/mnt/nvme0n1/last; echo the write to a loop device >/mnt/inner/last")
 	r.weir("migrate", "cutover", "db")
