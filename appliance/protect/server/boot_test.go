@@ -9,12 +9,13 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A running agent notices a preparation, and a new kernel that lacks the drivers.
 func TestDefinitionFollowsThePreparation(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
-		t.Skip("machines are defined only for x86-64")
+		testenv.Missing(t, "needs an x86-64 processor, because machines are defined only for that")
 	}
 	s := newFakeServer(t)
 	s.put("/", "etc/fstab", "/dev/sda2 /a xfs\n/dev/disk/by-id/nvme-x-part12 /b xfs", "dev/disk/by-id/nvme-x", "->/dev/nvme0n1",

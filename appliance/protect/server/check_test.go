@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 func TestReportAndDefinition(t *testing.T) {
@@ -45,7 +46,7 @@ func TestReportAndDefinition(t *testing.T) {
 
 func TestBootWarnings(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
-		t.Skip("machines are defined only for x86-64")
+		testenv.Missing(t, "needs an x86-64 processor, because machines are defined only for that")
 	}
 	for _, c := range []struct {
 		files []string
