@@ -106,7 +106,7 @@ func resolve(ctx context.Context, d *client.Client, s string, formerGroups bool)
 		f.Snapshot, err = find(ctx, f.Group, f.Point)
 	}
 	if err == nil && f.Point == api.LatestPoint && f.Snapshot.Name != f.Point { // later requests must not see a newer point
-		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)
+		f.Point, err = ExactLabel(ctx, d, f.Group, f.Snapshot)
 	}
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return f, err
@@ -155,7 +155,7 @@ func (f *Found) chooseByTime(ctx context.Context, d *client.Client, st api.Statu
 		}
 	}
 	if err == nil {
-		f.Point, err = exactLabel(ctx, d, f.Group, f.Snapshot)
+		f.Point, err = ExactLabel(ctx, d, f.Group, f.Snapshot)
 	}
 	return err
 }
@@ -181,8 +181,8 @@ func newestElsewhere(ctx context.Context, d *client.Client, st api.Status, f Fou
 	return newest, nil
 }
 
-// exactLabel returns the text under which the API finds exactly p. Points of different timelines can have the same end.
-func exactLabel(ctx context.Context, d *client.Client, group string, p api.Snapshot) (string, error) {
+// ExactLabel returns the text under which the API finds exactly p. Points of different timelines can have the same end.
+func ExactLabel(ctx context.Context, d *client.Client, group string, p api.Snapshot) (string, error) {
 	end := strconv.FormatUint(p.Point.End, 10)
 	for _, label := range []string{end, "0" + end, cmp.Or(p.Name, end)} {
 		if found, err := d.Snapshot(ctx, group, label); err != nil || found.Point == p.Point {
