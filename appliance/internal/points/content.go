@@ -98,7 +98,7 @@ func (s *Reader) PointContent(ctx context.Context, group, point, volume string) 
 		if err != nil {
 			return nil, err
 		}
-		end := s.spareLink(d, info)
+		end := s.useLocalContent(d, info)
 		return &reading{device: d, release: func() { end(); release() }}, nil
 	})
 	if err != nil {

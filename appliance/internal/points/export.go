@@ -35,7 +35,7 @@ func (s *Reader) ExportPoint(ctx context.Context, group, point string, in api.Ex
 		return out, err
 	}
 	defer release()
-	defer s.spareLink(d, info)()
+	defer s.useLocalContent(d, info)()
 	v, state, err := exported(d, info)
 	if err != nil {
 		return out, err

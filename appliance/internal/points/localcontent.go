@@ -14,8 +14,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// spareLink makes d fetch only the blocks that this gateway's host lacks, compressed. The caller calls end after its last read.
-func (s *Reader) spareLink(d *pointdev.Device, info *rpc.PointInfo) (end func()) {
+// useLocalContent makes d fetch only the blocks that this gateway's host lacks, compressed. The caller calls end after its last read.
+func (s *Reader) useLocalContent(d *pointdev.Device, info *rpc.PointInfo) (end func()) {
 	image := &vmImage{}
 	for _, v := range info.GetVolumes() {
 		if s.proc.Role != api.RoleGateway || describe.UUID(v.GetVolume()) != d.Volume.String() {
@@ -55,7 +55,8 @@ func (m *vmImage) ReadAt(p []byte, off int64) error {
 }
 
 func (m *vmImage) close() {
-	if m.once.Do(func() {}); m.image != nil {
+	m.once.Do(func() {}) // waits for an open in progress, and prevents a later one
+	if m.image != nil {
 		m.image.Close()
 	}
 }
