@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
@@ -17,24 +18,39 @@ import (
 
 var localCopyNames = [...]string{intercept.FullCopy: api.LocalCopyFull, intercept.HashesOnly: api.LocalCopyNone, intercept.Refilling: api.LocalCopyRefilling}
 
-// chooseLocalCopy replaces auto in a request, and refuses none in a pair. A new protection gets a copy if its disks, and those of the first
-// copies in progress, would take at most half of the available space even when they are full.
+// chooseLocalCopy replaces auto in a request, and refuses none in a pair.
 func (s *Service) chooseLocalCopy(name string, in api.ProtectionStart) (api.ProtectionStart, error) {
 	all := s.groups.All()
 	if in.Kind != api.SourceVM || len(all) == 0 {
 		in.LocalCopy = api.LocalCopyFull
 		return in, nil
 	}
-	home, need := all[0].Home, in.DiskBytes
+	if in.LocalCopy == api.LocalCopyAuto {
+		in.LocalCopy = autoLocalCopy(all, name, in.DiskBytes)
+	}
+	if in.LocalCopy != api.LocalCopyNone {
+		return in, nil
+	}
+	in.Allocated = 0
+	end, err := all[0].Home.Proc.BeginUnmirrored(daemon.NoLocalCopy, true)
+	if err == nil {
+		end()
+	}
+	return in, err
+}
+
+// autoLocalCopy returns the mode for a machine whose disks have need bytes, or "" if it keeps its present one. A new protection gets a
+// copy if its disks, and those of the first copies in progress, would take at most half of the available space even when they are full.
+func autoLocalCopy(all []*group.Entry, name string, need int64) string {
 	for _, entry := range all {
 		g, err := entry.Serving()
-		if err != nil || in.LocalCopy != api.LocalCopyAuto {
+		if err != nil {
 			continue
 		}
 		m, mode := of(g), g.Path.LocalCopy()
 		switch r := m.stored.Load(); {
 		case entry.Name == name && (r != nil || mode == intercept.FullCopy && len(g.Path.Volumes()) > 0):
-			in.LocalCopy = ""
+			return ""
 		case r != nil && r.Ended == "" && r.First == 0 && mode != intercept.HashesOnly:
 			var size int64
 			for _, v := range g.Path.Volumes() {
@@ -43,21 +59,10 @@ func (s *Service) chooseLocalCopy(name string, in api.ProtectionStart) (api.Prot
 			need += max(size, m.expected.Load())
 		}
 	}
-	if in.LocalCopy == api.LocalCopyAuto {
-		in.LocalCopy = api.LocalCopyNone
-		if home.Proc.InPair() || need <= reserve.Measure(home.Shared.GroupDir(name)).Available()/2 {
-			in.LocalCopy = api.LocalCopyFull
-		}
+	if home := all[0].Home; home.Proc.InPair() || need <= reserve.Measure(home.Shared.GroupDir(name)).Available()/2 {
+		return api.LocalCopyFull
 	}
-	if in.LocalCopy != api.LocalCopyNone {
-		return in, nil
-	}
-	in.Allocated = 0
-	end, err := home.Proc.BeginUnmirrored(daemon.NoLocalCopy, true)
-	if err == nil {
-		end()
-	}
-	return in, err
+	return api.LocalCopyNone
 }
 
 // setLocalCopyLocked evicts the copy, or has the next round read it from the machine. changing must be locked.
