@@ -94,7 +94,7 @@ var generators = []generator{
 		"dracut -qf /boot/initrd.img-$k $k", "lsinitrd", "sed -i 's/ lvm / /' /etc/dracut.conf.d/small.conf"},
 }
 
-//weir:full-only
+//weir:heavy
 func TestRealGenerators(t *testing.T) {
 	testenv.NeedRoot(t, "change the root directory")
 	testenv.Need(t, "mkfs.xfs", "systemd-sysusers", "depmod")

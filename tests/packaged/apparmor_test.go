@@ -16,7 +16,7 @@ import (
 
 // TestSourceUnderAppArmor sets up a source host in an emulated guest, whose kernel enforces the profiles of libvirt and QEMU.
 //
-//weir:full-only
+//weir:heavy
 func TestSourceUnderAppArmor(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "busybox", "mke2fs")
 	l, dir := newLab(t), t.TempDir()

@@ -24,7 +24,7 @@ func (l *lab) startSites() (standby, source *host) {
 
 // TestGuideFromThePackage runs the commands of many-machines.md unchanged.
 //
-//weir:full-only
+//weir:heavy
 func TestGuideFromThePackage(t *testing.T) {
 	testenv.Need(t, guest.DiskTools...)
 	l := newLab(t)

@@ -27,6 +27,7 @@ type job struct {
 	pkg       *suite.Package
 	name      string
 	race      bool
+	heavy     bool // needs a processor of its own
 	tier      suite.Tier
 	seed      uint64
 	flags     []string // passed to the test binary

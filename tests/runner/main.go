@@ -153,7 +153,7 @@ func plan(packages []*suite.Package, opt options) (jobs []*job, fullOnly int) {
 				for i := range opt.count {
 					jobs = append(jobs, &job{
 						pkg: p, name: t.Name, race: opt.race && p.Race(t, opt.tier), tier: opt.tier, seed: opt.seed + uint64(i),
-						flags: opt.testFlags, hangLimit: opt.hangLimit,
+						heavy: t.Directive == suite.Heavy, flags: opt.testFlags, hangLimit: opt.hangLimit,
 					})
 				}
 			}

@@ -7,6 +7,7 @@
 // A directive in the doc comment of a test changes how the test is run:
 //
 //	//weir:full-only       The test runs only in the full tier.
+//	//weir:heavy           The test runs only in the full tier, and needs a processor of its own, usually for an emulated guest.
 //	//weir:race-full-only  The quick tier runs the test without the race detector.
 //	//weir:no-race         Neither tier runs the test with the race detector.
 //	//weir:race            Both tiers run the test with the race detector.

@@ -23,6 +23,7 @@ type Directive string
 // The directives.
 const (
 	FullOnly     Directive = "//weir:full-only"
+	Heavy        Directive = "//weir:heavy"
 	RaceFullOnly Directive = "//weir:race-full-only"
 	NoRace       Directive = "//weir:no-race"
 	Race         Directive = "//weir:race"
@@ -35,7 +36,9 @@ type Test struct {
 }
 
 // In reports whether the test runs in the tier.
-func (t Test) In(tier Tier) bool { return tier == Full || t.Directive != FullOnly }
+func (t Test) In(tier Tier) bool {
+	return tier == Full || t.Directive != FullOnly && t.Directive != Heavy
+}
 
 // Tests returns the tests that a test file declares.
 func Tests(file *ast.File) ([]Test, error) {
@@ -77,7 +80,7 @@ func directiveOf(fn *ast.FuncDecl) (Directive, error) {
 	for _, comment := range fn.Doc.List {
 		switch d := Directive(comment.Text); {
 		case !strings.HasPrefix(comment.Text, "//weir:"):
-		case !slices.Contains([]Directive{FullOnly, RaceFullOnly, NoRace, Race}, d):
+		case !slices.Contains([]Directive{FullOnly, Heavy, RaceFullOnly, NoRace, Race}, d):
 			return "", fmt.Errorf("%s has the unknown directive %s", fn.Name.Name, d)
 		case found != "":
 			return "", fmt.Errorf("%s has more than one directive", fn.Name.Name)

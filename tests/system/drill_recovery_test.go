@@ -13,7 +13,7 @@ import (
 // TestRecoveryOfAnApplication protects a VM with BIOS and one with UEFI that depends on it. It drills them while they run, damages
 // them, loses the source site, and fails over to the time before the damage.
 //
-//weir:full-only
+//weir:heavy
 func TestRecoveryOfAnApplication(t *testing.T) {
 	if !inShopNetwork(t) {
 		return

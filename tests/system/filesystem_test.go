@@ -19,7 +19,7 @@ import (
 
 // After a real workload on a real file system over NBD, the standby disk matches the volume byte for byte, passes fsck, and has every file.
 //
-//weir:full-only
+//weir:heavy
 func TestFileSystemOverNBD(t *testing.T) {
 	testenv.Need(t, "nbdfuse", "mkfs.ext4", "e2fsck", "sqlite3", "git", "pgbench")
 	testenv.NeedRoot(t, "mount file systems")

@@ -64,7 +64,7 @@ func (s *failbackSites) asPostgres(h *failbackHost, command string) (string, err
 // TestLifeOfADatabase protects a Linux guest with PostgreSQL, migrates it between two hosts, restores it, fails it over, changes it and
 // fails it back, and then does all of that again. After each stage, the database must have exactly the right transactions.
 //
-//weir:full-only
+//weir:heavy
 func TestLifeOfADatabase(t *testing.T) {
 	testenv.Need(t, append([]string{"pgbench", "mkfs.ext4"}, guest.DiskTools...)...)
 	testenv.NeedRoot(t, "create a database as the user postgres")

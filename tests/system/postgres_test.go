@@ -48,7 +48,7 @@ func postgresImage(t *testing.T, ctx context.Context) string {
 // TestPostgresMoves imports a PostgreSQL server as an image, runs it under load over iSCSI, and cuts it over. On the promoted disk, the
 // database must have every acknowledged transaction, consistent sums, and no errors in its own check of tables and indexes.
 //
-//weir:full-only
+//weir:heavy
 func TestPostgresMoves(t *testing.T) {
 	ctx := testContext(t, 15*time.Minute)
 	image := postgresGuest(t, ctx)
@@ -83,7 +83,7 @@ func TestPostgresMoves(t *testing.T) {
 // TestPostgresReturns cuts a database server over, runs it from the promoted disk at another gateway, and fails back under load. The
 // database must have all transactions from both sites.
 //
-//weir:full-only
+//weir:heavy
 func TestPostgresReturns(t *testing.T) {
 	ctx := testContext(t, 15*time.Minute)
 	image := postgresGuest(t, ctx)

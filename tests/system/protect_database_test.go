@@ -135,7 +135,7 @@ func (m *databaseMachine) checkCopy(gateway *harness.Daemon) {
 // TestProtectedDatabaseVM protects a running database VM with frozen rounds, kills the gateway while the guest is frozen, and cuts
 // the VM over under load.
 //
-//weir:full-only
+//weir:heavy
 func TestProtectedDatabaseVM(t *testing.T) {
 	ctx, stage, standby, scratch := testContext(t, 20*time.Minute), stopwatch(t), t.TempDir(), virttest.Dir(t)
 	m := startDatabaseMachine(t, ctx, guest.Disk{})

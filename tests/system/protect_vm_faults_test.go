@@ -252,7 +252,7 @@ func (s vmSite) checkCopy(writesBefore uint64) (points int) {
 // TestProtectedVMUnderFaults injects each fault during a first copy and during later rounds. The guest must never get an
 // error, and every recovery point must hold exactly its first writes on both disks.
 //
-//weir:full-only
+//weir:heavy
 func TestProtectedVMUnderFaults(t *testing.T) {
 	t.Run("qmp", func(t *testing.T) { protectedVMUnderFaults(t, startVMSite(t, false)) })
 	t.Run("libvirt", func(t *testing.T) { protectedVMUnderFaults(t, startVMSite(t, true)) })

@@ -39,7 +39,7 @@ func (m *databaseMachine) exec(script string) string {
 
 // TestProtectedDatabaseServer protects a running database server from within, boot disk included, and cuts it over.
 //
-//weir:full-only
+//weir:heavy
 func TestProtectedDatabaseServer(t *testing.T) {
 	ctx, stage := testContext(t, 20*time.Minute), stopwatch(t)
 	m := startDatabaseMachine(t, ctx, guest.Disk{SizeMiB: 256, Files: map[string]string{"usr/bin/weir": weirBinary}})

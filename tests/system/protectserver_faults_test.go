@@ -94,7 +94,7 @@ var serverFaults = []serverFault{
 // TestProtectServerUnderFaults injects each fault during the first copy and during later rounds. The server must keep writing, and
 // every recovery point must hold exactly its first writes on both disks. Without the consistency rule, that check must fail.
 //
-//weir:full-only
+//weir:heavy
 func TestProtectServerUnderFaults(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, recipe guest.Recipe) {
 		gateway := upSpec(t)

@@ -157,7 +157,7 @@ func (d *debianServer) drill(snapshot string, within time.Duration, want string)
 // TestPreparedServer follows a server on NVMe through its preparation, a kernel update and the undoing. Its first initramfs is from
 // initramfs-tools, and boots with BIOS. That of the new kernel is from dracut, and boots with UEFI.
 //
-//weir:full-only
+//weir:heavy
 func TestPreparedServer(t *testing.T) {
 	const noDriver, cure = "The initramfs has no driver for virtio", "weir protect server --prepare"
 	const fingerprint = `find /etc -type f ! -path '/etc/lvm/*/*' ! -name 'weir-protect.*' | sort | xargs cksum | cksum; cksum /boot/initrd.img-`

@@ -31,7 +31,7 @@ func (r *serverRig) underSystemd(script string) string {
 // TestProtectServerUnderSystemd checks that the installed unit thaws the file systems, restarts the agent, starts it at boot, and is
 // removed with it.
 //
-//weir:full-only
+//weir:heavy
 func TestProtectServerUnderSystemd(t *testing.T) {
 	recipe := guest.Default
 	recipe.Programs, recipe.Packages = []string{"mke2fs", "systemctl", "/lib/systemd/systemd"}, []string{"busybox-static", "e2fsprogs", "systemd", "libc6"}

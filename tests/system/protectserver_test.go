@@ -32,7 +32,7 @@ func TestProtectServer(t *testing.T) {
 
 // TestProtectServerTracking checks freezes, writes that are hard to track, the periodic comparison and a cutover.
 //
-//weir:full-only
+//weir:heavy
 func TestProtectServerTracking(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, recipe guest.Recipe) {
 		r := newServerRig(t, recipe, upSpec(t), "1s")

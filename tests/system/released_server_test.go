@@ -15,7 +15,7 @@ var releasedServerDisks = []string{"vda", "nvme0n1"}
 // TestUpgradeProtectedServer protects a server with each release, which keeps its recovery points in a bucket. It upgrades the
 // gateway first, and then the agent.
 //
-//weir:full-only
+//weir:heavy
 func TestUpgradeProtectedServer(t *testing.T) {
 	for _, release := range releasesSince("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {
