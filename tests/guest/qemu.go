@@ -70,7 +70,7 @@ func (image *Image) machine(c Config, initrd, console, output string) []string {
 		"-accel", "tcg", "-cpu", "max", "-smp", "1", "-m", fmt.Sprint(c.MemoryMiB), "-display", "none", "-no-reboot",
 		"-nodefaults", "-kernel", image.Kernel, "-initrd", initrd,
 		// Without no_timer_check, the kernel panics if a busy host delivers the first timer interrupts late.
-		"-append", "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check rdinit=/init",
+		"-append", "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check rdinit=/init cryptomgr.notests mitigations=off init_on_alloc=0",
 		"-serial", "file:" + console, "-serial", "file:" + output,
 		"-netdev", network(c.Forward), "-device", "virtio-net-pci,netdev=n", "-device", "virtio-rng-pci",
 	}, c.Args...)
