@@ -31,6 +31,7 @@ type Points struct {
 	tree      *btree.BTreeG[packedPoint]
 	newest    newest
 	names     map[uint64]string // keyed by point number; copy-on-write
+	staged    []uint64          // numbers of the kept staged points, ascending
 	lock      lock
 	shifts    []shift // sorted by point number; grows by append, so copies must clip it
 }
@@ -81,6 +82,7 @@ func (ps *Points) append(c *chain.Commit, data string, at int64) Entry {
 		time: at, commit: data,
 	}
 	s := ps.insert(p)
+	ps.noteIfStaged(p.number, c)
 	ps.headTime = p.time
 	if c.Name != "" {
 		ps.setName(p.number, ps.freeName(c.Name))

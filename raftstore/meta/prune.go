@@ -67,6 +67,7 @@ func (m *DeletePoints) apply(s *State, _ uint64) Result {
 
 // forget deletes a point, or hides it while later ones may have to be decoded against it.
 func (ps *Points) forget(p packedPoint) {
+	ps.forgetStaged(p.number())
 	if p.number() <= ps.released {
 		ps.remove(p)
 		return

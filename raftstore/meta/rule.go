@@ -165,6 +165,11 @@ func (ps *Points) sealedAt(s packedPoint) int64 {
 	return p.time
 }
 
+// countsForRule reports whether p is one of the points among which a Rule chooses.
+func (ps *Points) countsForRule(p packedPoint) bool {
+	return !p.hidden && ps.names[p.number()] == "" && !ps.isStaged(p.number())
+}
+
 // excessByCalendar implements ExcessBy for a rule with calendar units. It returns the oldest points that the rule does
 // not keep.
 func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64) bool) []uint64 {
@@ -173,7 +178,7 @@ func (ps *Points) excessByCalendar(r Rule, limit int, pinned func(number uint64)
 	head, _ := ps.tree.Max()
 	ps.tree.Reverse(func(p packedPoint) bool {
 		n := p.number()
-		if p.hidden || ps.names[n] != "" {
+		if !ps.countsForRule(p) {
 			return true
 		}
 		if !k.keeps(ps.sealedAt(p)+ps.shiftOf(n)) && n != head.number() && !pinned(n) {
@@ -199,22 +204,26 @@ func (s *State) ExcessBy(id ident.GroupID, r Rule, limit int, inUse func(number 
 	}
 	pins := s.protected(g)
 	pinned := func(number uint64) bool { return pins[number] || inUse(number) }
+	drop := slices.DeleteFunc(g.unnamedStaged(), func(number uint64) bool { return number == g.numbers || pinned(number) })
 	if r.calendar() {
-		return g.excessByCalendar(r, limit, pinned)
+		drop = append(drop, g.excessByCalendar(r, limit, pinned)...)
+	} else {
+		drop = append(drop, g.excessByCount(int(r.Last), limit, pinned)...)
 	}
-	return g.excessByCount(int(r.Last), limit, pinned)
+	slices.Sort(drop)
+	return drop[:min(len(drop), limit)]
 }
 
 // excessByCount implements ExcessBy for a rule that only keeps a number of the newest points.
 func (ps *Points) excessByCount(last, limit int, pinned func(number uint64) bool) []uint64 {
 	head, _ := ps.tree.Max()
-	over := ps.tree.Len() - ps.hidden - len(ps.names) - last
+	over := ps.tree.Len() - ps.hidden - len(ps.names) - len(ps.unnamedStaged()) - last
 	var l []uint64
 	ps.tree.Scan(func(p packedPoint) bool {
 		if over <= 0 || len(l) == limit {
 			return false
 		}
-		if p.hidden || ps.names[p.number()] != "" {
+		if !ps.countsForRule(p) {
 			return true
 		}
 		over--

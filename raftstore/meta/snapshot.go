@@ -483,6 +483,7 @@ func (b *builder) point(p point, delta bool) error {
 	} else {
 		b.g.insert(p)
 	}
+	b.g.noteIfStoredAsStaged(p)
 	return nil
 }
 
