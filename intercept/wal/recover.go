@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -329,6 +330,10 @@ const evidenceSpan = 1 << 32
 // scanSynced scans b for valid record headers of s at any offset, and raises r.synced to the highest Synced among them.
 func (r *recovery) scanSynced(s *segment, b []byte) {
 	for off := int64(0); off+HeaderBytes <= int64(len(b)); {
+		if off%PageBytes == 0 && bytes.HasPrefix(b[off:], zeroes[:PageBytes]) { // most of a segment is usually unused
+			off += PageBytes
+			continue
+		}
 		kind, seq := Kind(b[off+offKind]), binary.LittleEndian.Uint64(b[off+offSeq:])
 		if kind == 0 || kind > KindEnd || seq-uint64(r.seq) > evidenceSpan {
 			off += recordAlign
