@@ -21,8 +21,9 @@ var raceFlags = []string{
 	"-race",
 	"-tags=pebblegozstd", // keeps Pebble on the product's zstd, and saves compiling the C library
 	"-gcflags=all=-dwarf=false",
-	// The flag -race also checks each conversion of an unsafe pointer. The compressors convert one for every few bytes.
-	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0",
+	// The compressors access memory and convert an unsafe pointer for every few bytes, so they are not instrumented. The detector
+	// still sees their copies of slices, and their synchronization.
+	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0 -race=false",
 }
 
 // programs are the executables that tests start. Each is built only if a selected test imports the package that
