@@ -105,6 +105,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.failbackService = restore.NewFailbackService(groups)
 	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones)
 	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines)
+	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Plans: s.plans, Clones: s.clones, Groups: groups, Protections: s.protections, VMs: s.vms})
 	s.failovers.Busy, s.plans.Busy, s.machines.Failback = s.failbacks.CheckIdle, s.failbacks.CheckIdle, s.failbacks.OfMachine
 	s.clusterNode.PlanMover = struct {

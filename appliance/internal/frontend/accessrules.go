@@ -195,6 +195,14 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	return reply, nil
 }
 
+// MissingHypervisorRule is access.Table.MissingHypervisorRule for the clones at a provider node.
+func (s *Servers) MissingHypervisorRule(group, volume ident.UUID, machine bool) (host string) {
+	if s.proc.CheckStarted() != nil { // the rules are not loaded yet
+		return ""
+	}
+	return s.admission.table.MissingHypervisorRule(access.Key(group, volume), machine, s.proc.Addresses().NBDListeners)
+}
+
 // attachable reports whether any client could meet the rules at a machine's servers.
 func attachable(r access.Rules, at api.Addresses, knowsTLSClients bool) bool {
 	return at.ISCSIListeners != "" && r.Allows(access.ISCSI) || at.NBDListeners != "" && r.Allows(access.NBD) && (len(r.TLS) == 0 || knowsTLSClients)

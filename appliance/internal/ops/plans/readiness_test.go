@@ -1,6 +1,7 @@
 package plans
 
 import (
+	"bytes"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target"
 )
@@ -50,6 +52,19 @@ func TestReadinessProblems(t *testing.T) {
 		s.chosenErr, s.space = target.ErrNoSpace, reserve.Space{Size: 20 << 30, Free: 10 << 30}
 		got, err := s.service.CheckPlan(s.t.Context(), "shop")
 		if text := fmt.Sprint(got.Readiness.Warnings); err != nil || !got.Readiness.Ready() || !strings.Contains(text, "earlier point") || !strings.Contains(text, "9.0 GiB free") {
+			s.t.Error(got.Readiness, err)
+		}
+	})
+	scenario(t, "access rules", func(s *fakeSite) {
+		s.service.MissingRule = func(group, _ ident.UUID, _ bool) string {
+			if bytes.Equal(group[:], s.db.Group) {
+				return "unix"
+			}
+			return ""
+		}
+		got, err := s.service.CheckPlan(s.t.Context(), "shop")
+		text := fmt.Sprint(got.Readiness.Warnings)
+		if err != nil || !got.Readiness.Ready() || strings.Count(text, "the host unix") != len(s.db.Volumes) || !strings.Contains(text, "of gw/db keep the hypervisor") {
 			s.t.Error(got.Readiness, err)
 		}
 	})

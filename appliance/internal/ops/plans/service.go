@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -49,6 +50,8 @@ type Service struct {
 
 	// Busy returns why the machine of a group must not be restarted without force. It is set before Start, and may be nil.
 	Busy func(groupID string) error
+	// MissingRule returns the host that the access rules of a volume must admit for a drill, or "". It is set before Start, and may be nil.
+	MissingRule func(group, volume ident.UUID, machine bool) string
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
 	workers workerSet
