@@ -25,11 +25,20 @@ const manualIndex = "guide.md"
 
 // movedPages keeps the links in alerts, bookmarks and Prometheus rules of earlier releases working.
 var movedPages = map[string]string{
+	"format.md":                 "formats/README.md",
 	"guide/failover.md":         "runbooks/site-lost.md",
 	"guide/failover-earlier.md": "runbooks/site-lost.md",
 	"guide/node-failures.md":    "runbooks/node-failures.md",
 	"guide/outage.md":           "runbooks/outage.md",
 	"guide/tutorial.md":         "guide/many-machines.md",
+}
+
+// currentName returns the name that a page of this or an earlier release has now.
+func currentName(name string) string {
+	if format, ok := strings.CutPrefix(name, "format-"); ok {
+		return "formats/" + format
+	}
+	return cmp.Or(movedPages[name], name, manualIndex)
 }
 
 func (s *Site) manualPage() *page {
@@ -38,8 +47,7 @@ func (s *Site) manualPage() *page {
 		goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignNone))))
 	return &page{path: api.ManualPath + "{file...}", file: "manual.html", nav: "manual", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
-			asked := v.http.PathValue("file")
-			name := cmp.Or(movedPages[asked], asked, manualIndex)
+			name := currentName(v.http.PathValue("file"))
 			source, err := docs.Manual.ReadFile(name)
 			if err != nil {
 				return fmt.Errorf("%w: the manual has no page %s", api.ErrNotFound, name)

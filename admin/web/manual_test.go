@@ -41,6 +41,9 @@ func TestManualWorksOffline(t *testing.T) {
 	for old := range movedPages {
 		visit("an earlier release", &url.URL{Path: api.ManualPath + old})
 	}
+	for format := range strings.FieldsSeq("admin clone index keys lending meta mirror pack pair recovery rounds store token trace vm write-log") {
+		visit("release 0.3.0", &url.URL{Path: api.ManualPath + "format-" + format + ".md"})
+	}
 	if index := pages[api.ManualPath]; pages[api.ManualPath+"runbooks/ransomware.md"] == "" || !strings.Contains(index, "See Contributing, the <a") {
 		t.Errorf("the index must lead to the runbooks, and name CONTRIBUTING.md without a link:\n%s", index)
 	}
