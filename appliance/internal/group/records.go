@@ -55,6 +55,7 @@ type Record struct {
 	Taken      bool              `json:"taken,omitempty"`       // the cluster has granted a term for Act
 	Holder     ident.UUID        `json:"holder,omitzero"`       // if set, the restore adopts a machine, and takes the group only from this gateway
 	Filled     string            `json:"filled,omitempty"`      // if set, a failback has filled the restore directory, and this summarizes it
+	Placing    bool              `json:"placing,omitempty"`     // a restore has set the old directory aside, so the group's directory is the new one, if it exists
 	Failback   *ident.GroupID    `json:"failback,omitempty"`    // the cluster's group that a failback is bringing back
 	ReadOnly   *readOnly         `json:"read_only,omitempty"`   // why the group is read-only until an operator decides
 	Branches   []Branch          `json:"branches,omitempty"`

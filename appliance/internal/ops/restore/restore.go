@@ -269,16 +269,26 @@ func (r *restorer) useFilled() (done bool, err error) {
 
 // putInPlace renames the filled directory to the group's directory, and records that.
 func (r *restorer) putInPlace() error {
-	dir := r.home.RestoringDir()
+	if err := r.renameFilled(); err != nil {
+		return err
+	}
+	return r.recordRestored()
+}
+
+func (r *restorer) renameFilled() error {
 	if err := r.home.SetUnrestored(r.home.Record.Get().From, false); err != nil {
 		return err
 	}
-	if err := r.proc.Files.Rename(dir, r.home.Dir()); err != nil {
+	if err := r.home.Record.Change(func(f *group.Record) { f.Placing = true }); err != nil {
 		return err
 	}
+	return r.proc.Files.Rename(r.home.RestoringDir(), r.home.Dir())
+}
+
+func (r *restorer) recordRestored() error {
 	return r.home.Record.Change(func(f *group.Record) {
 		f.Act, f.ReadOnly, f.Filled, f.Failback = group.ActRestored, nil, "", nil
-		f.Holder = ident.UUID{}
+		f.Holder, f.Placing = ident.UUID{}, false
 		if len(f.Disks) > 0 {
 			f.Act = group.ActOverwrite
 		}
@@ -286,17 +296,21 @@ func (r *restorer) putInPlace() error {
 }
 
 // finishRestore completes a restore that was interrupted after it had set the old directory aside. The new directory is complete at
-// that stage. Starting over instead could fail and leave no group at all.
+// that stage. Starting over instead could fail and leave no group at all, or would set the new directory aside as a second branch.
 func (r *restorer) finishRestore() (done bool, err error) {
 	there, err := daemon.Exists(r.home.Dir())
-	if err != nil || there {
+	if err != nil || there && !r.home.Record.Get().Placing {
 		return false, err
 	}
-	filled, err := intercept.GroupIn(r.home.RestoringDir())
-	if err != nil || filled != r.home.Record.Get().From {
-		return false, nil // there never was a group
+	if !there {
+		if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != r.home.Record.Get().From {
+			return false, nil // there never was a group
+		}
+		if err := r.renameFilled(); err != nil {
+			return false, err
+		}
 	}
-	if err := r.putInPlace(); err != nil {
+	if err := r.recordRestored(); err != nil {
 		return false, err
 	}
 	r.home.Event("info", "group.restored", fmt.Sprintf("group %s was restored; the gateway had stopped before it could put the data in place", r.home.Name))

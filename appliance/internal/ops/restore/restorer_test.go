@@ -42,6 +42,13 @@ func TestFailbackOutlivesAPoint(t *testing.T) {
 
 // A restore that was interrupted after setting the old group aside resumes with the data it had fetched, and remembers the old group.
 func TestRestoreCutOff(t *testing.T) {
+	t.Run("between the renames", func(t *testing.T) { testRestoreCutOff(t, (*restorer).putAside) })
+	t.Run("after both renames", func(t *testing.T) {
+		testRestoreCutOff(t, func(r *restorer) error { return errors.Join(r.putAside(), r.renameFilled()) })
+	})
+}
+
+func testRestoreCutOff(t *testing.T, untilCrash func(*restorer) error) {
 	g := mainHome(t, t.TempDir())
 	old, filled := createPath(t, g, api.DefaultGroup, "old"), createPath(t, g, "main.restoring", "new")
 	if err := errors.Join(old.Close(), filled.Close()); err != nil {
@@ -54,7 +61,7 @@ func TestRestoreCutOff(t *testing.T) {
 	if done, err := r.finishRestore(); done || err != nil {
 		t.Fatalf("with the group in its place: %v, %v", done, err)
 	}
-	if err := r.putAside(); err != nil {
+	if err := untilCrash(r); err != nil {
 		t.Fatal(err)
 	}
 	next := mainHome(t, g.Proc.Config.Data) // the state that the next process finds
@@ -74,8 +81,8 @@ func TestRestoreCutOff(t *testing.T) {
 	if b := next.Branches(); len(b) != 1 || b[0].Group != old.ID().String() {
 		t.Errorf("branches: %+v", b)
 	}
-	if f := next.Record.Get(); f.Act != group.ActRestored {
-		t.Errorf("act %q after the restore", f.Act)
+	if f := next.Record.Get(); f.Act != group.ActRestored || f.Placing {
+		t.Errorf("after the restore, the act is %q, and placing is %t", f.Act, f.Placing)
 	}
 }
 
