@@ -104,7 +104,7 @@ await scenario(async () => {
       await page.locator("#urole").selectOption(role);
       await page.getByLabel("First password").fill(password);
       await page.getByRole("button", { name: "Add", exact: true }).click();
-      await sees(page, "main tr", name);
+      await sees(page, "#users tr", name);
     }
   });
 
