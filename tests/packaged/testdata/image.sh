@@ -12,6 +12,8 @@ printf '[Manager]\nDefaultTimeoutStartSec=20min\n' >etc/systemd/system.conf
 for unit in ldconfig systemd-journal-catalog-update systemd-journal-flush systemd-update-utmp; do
 	ln -sf /dev/null "etc/systemd/system/$unit.service"
 done
+# libvirt compiles the VM's profile again for each scratch file. Under emulation, these optimizations would take most of a minute.
+printf 'Optimize=%s\n' no-expr-simplify no-minimize no-diff-encode compress-fast >>etc/apparmor/parser.conf
 chroot . dpkg -i /mnt/weir_1_amd64.deb
 rm mnt/*.deb
 mke2fs -q -t ext4 -O ^has_journal -E assume_storage_prezeroed=1 -d . "$dir/disk" 8G
