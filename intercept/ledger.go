@@ -17,11 +17,13 @@ type ledger struct {
 	log       *wal.Log
 	listFiles func(*checkpoint.State)
 
-	sync.Mutex
-	store *checkpoint.Store
-	state checkpoint.State
+	updating sync.Mutex // held while the checkpoint is written, which waits without limit in a pair that is on hold
+	store    *checkpoint.Store
 
-	// These fields are read without the lock, because an update holds it until the checkpoint is durable.
+	sync.Mutex                  // never held across I/O, so that the status stays available
+	state      checkpoint.State // the durable checkpoint; changing it needs both locks
+
+	// These fields are read without a lock.
 	baseEnd     atomic.Uint64 // last sequence number that has been destaged
 	sentEnd     atomic.Uint64 // end of the interval whose commit may have been sent; 0: none
 	committed   atomic.Uint64 // end of the last committed epoch; stacks.notify follows each change
@@ -70,8 +72,8 @@ func (lg *ledger) ends() (sent, committed ident.Seq) {
 
 // update applies fn to the state and writes the checkpoint durably. An error fails the group.
 func (lg *ledger) update(fn func(*checkpoint.State)) error {
-	lg.Lock()
-	defer lg.Unlock()
+	lg.updating.Lock()
+	defer lg.updating.Unlock()
 	s := lg.state.Clone()
 	fn(&s)
 	lg.listFiles(&s)
@@ -80,6 +82,8 @@ func (lg *ledger) update(fn func(*checkpoint.State)) error {
 		lg.log.Fail(err)
 		return err
 	}
+	lg.Lock()
+	defer lg.Unlock()
 	lg.state = s
 	lg.baseEnd.Store(uint64(s.Start.Seq - 1))
 	lg.committed.Store(uint64(s.Committed.End)) // before sentEnd: see ends
