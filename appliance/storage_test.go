@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ type replayFS struct {
 	vfs.OS
 	t        *testing.T
 	from, to string
+	system   atomic.Pointer[System] // if set, its status is read during each sync
 
 	mu      sync.Mutex // keeps both directories in the same order
 	created []string
@@ -45,6 +47,27 @@ func (r *replayFS) both(name string, change func(name string) error) error {
 		r.t.Errorf("the copy has missed an earlier change: %v", err)
 	}
 	return nil
+}
+
+// readStatus reads the status while a sync waits, as it does without limit in a pair that is on hold.
+func (r *replayFS) readStatus(name string) {
+	s := r.system.Load()
+	if s == nil {
+		return
+	}
+	read := make(chan api.Status, 1)
+	go func() { read <- s.overview.Status() }()
+	select {
+	case <-read:
+	case <-time.After(testenv.WaitLimit):
+		r.t.Errorf("the status waits for the sync of %s", name)
+		r.system.Store(nil)
+	}
+}
+
+func (r *replayFS) SyncDir(dir string) error {
+	r.readStatus(dir)
+	return r.OS.SyncDir(dir)
 }
 
 func (r *replayFS) copyOf(name string) string {
@@ -86,7 +109,7 @@ func (r *replayFS) Lock(name string) (io.Closer, error) {
 func (r *replayFS) Open(name string) (vfs.File, error) { return r.open(name, r.OS.Open) }
 
 func (r *replayFS) open(name string, open func(string) (vfs.File, error)) (vfs.File, error) {
-	f := &replayFile{fs: r}
+	f := &replayFile{fs: r, name: name}
 	err := r.both(name, func(name string) error {
 		opened, err := open(name)
 		if err == nil {
@@ -104,6 +127,7 @@ func (r *replayFS) open(name string, open func(string) (vfs.File, error)) (vfs.F
 type replayFile struct {
 	vfs.File
 	fs    *replayFS
+	name  string
 	files []vfs.File // the original and its copy
 }
 
@@ -134,6 +158,11 @@ func (f *replayFile) Allocate(off, n int64) error {
 
 func (f *replayFile) Punch(off, n int64) error {
 	return f.both(func(f vfs.File) error { return f.Punch(off, n) })
+}
+
+func (f *replayFile) Datasync() error {
+	f.fs.readStatus(f.name)
+	return f.File.Datasync()
 }
 
 func (f *replayFile) Close() error { return f.both(vfs.File.Close) }
@@ -179,12 +208,14 @@ func startOn(t *testing.T, c config.Config, storage Storage) *System {
 }
 
 // The changes that a gateway makes through its file system reproduce its data directory, and another gateway can start from the copy.
+// Its status waits for none of its syncs.
 func TestAllChangesGoThroughTheFileSystem(t *testing.T) {
 	pass, c, ctx, ok := testClock(t), pairConfig(t), t.Context(), ending(t, nil)
 	c.AdminTLS, c.NBDTLS = "on", "allow"
 	replay := &replayFS{t: t, from: c.Data, to: t.TempDir()}
 	ok(nil, os.CopyFS(replay.to, os.DirFS(c.Data)))
 	s := startOn(t, c, Storage{FS: replay, InPair: true})
+	replay.system.Store(s)
 	changeVolumes(t, s)
 	changeGroups(t, s)
 	changeAdminState(t, s)
@@ -199,6 +230,7 @@ func TestAllChangesGoThroughTheFileSystem(t *testing.T) {
 		b, _ := os.ReadFile(filepath.Join(c.Data, "certs", "node.crt"))
 		return sha256.Sum256(b) != before
 	})
+	replay.system.Store(nil)
 	stop(t, s)
 
 	original, copied := mirroredFiles(t, replay.from), mirroredFiles(t, replay.to)

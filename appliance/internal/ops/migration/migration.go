@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -35,8 +36,9 @@ type migration struct {
 	store    migrate.Store
 	forecast *forecast
 
-	mu sync.Mutex
-	m  *migrate.Migration // nil if there never was one; replaced, never modified
+	mu    sync.Mutex                        // held while a change is stored
+	m     *migrate.Migration                // nil if there never was one; replaced, never modified
+	shown atomic.Pointer[migrate.Migration] // m, for the status, which must not wait for the disk
 }
 
 // Of returns the migration state of a started group.
@@ -48,6 +50,7 @@ func Resume(g *group.Group) error {
 	if err != nil {
 		return err
 	}
+	x.shown.Store(x.current())
 	g.SetCutoverDone(x.state() == migrate.Done)
 	g.Attach("migration", x)
 	g.Gate.Watch(x.unfinished)
@@ -72,9 +75,9 @@ func (x *migration) unfinished() []gate.Op {
 func (x *migration) Describe(out *api.Group) {
 	if x.g.CutoverRunning() {
 		out.Migration = string(migrate.Cutting)
-		return
+	} else if m := x.shown.Load(); m != nil {
+		out.Migration = string(m.State)
 	}
-	out.Migration = string(x.state())
 }
 
 // Stop implements group.Operation. A cutover that was interrupted after its point of no return may not have fenced the group yet.
@@ -124,6 +127,7 @@ func (x *migration) current() *migrate.Migration {
 
 func (x *migration) setLocked(m *migrate.Migration) {
 	x.m = m
+	x.shown.Store(m)
 	x.g.SetCutoverDone(m.State == migrate.Done)
 }
 
