@@ -81,12 +81,13 @@ func awayProblem(plan, name string, g *rpc.GroupStatus) string {
 func leftAt(g *rpc.GroupStatus) uint64 { return cmp.Or(describe.FailoverTerm(g), g.GetTerm()) }
 
 // recordDomains adds the domains that a failover or a move has started to the records of their machines.
-func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupSet) {
+// A domain is recorded as soon as it starts, so that resumeLostRun finds it, and once more with its result when the run is ending.
+func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupSet, ending bool) {
 	for _, m := range r.Machines {
 		g := groups[m.GroupID]
 		seen := g.GetMachine().GetLive()
 		id, err := rpc.ToGroup(g.GetGroup())
-		if err != nil || m.Started.IsZero() || r.Terms[m.GroupID] != leftAt(g) || seen.GetNode() != s.node() || seen.GetRun() == r.ID || !startedFrom(g, m) {
+		if err != nil || m.Started.IsZero() || r.Terms[m.GroupID] != leftAt(g) || seen.GetNode() != s.node() || seen.GetRun() == r.ID && !ending || !startedFrom(g, m) {
 			continue
 		}
 		_, err = s.cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
@@ -104,6 +105,15 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 			return
 		}
 	}
+}
+
+func countStarted(run api.Run) (n int) {
+	for _, m := range run.Machines {
+		if !m.Started.IsZero() {
+			n++
+		}
+	}
+	return n
 }
 
 // startedFrom reports whether the live place of a group has the point of m, as far as the cluster knows.

@@ -61,7 +61,7 @@ func (s *Service) maintain(ctx context.Context) {
 		groups := groupsOf(s.cluster.CachedStatus())
 		for _, p := range all {
 			if r := p.lastRecovery(); r != nil && r.Node == s.node() {
-				s.recordDomains(ctx, r, groups)
+				s.recordDomains(ctx, r, groups, false)
 			}
 			every, away := checkEvery, p.countAway(groups)
 			if away != wasAway[p.name()] {

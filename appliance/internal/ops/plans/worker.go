@@ -73,10 +73,10 @@ func (w *worker) Save(ctx context.Context, run api.Run) error {
 	next.Run = run
 	if isDone(&next) {
 		w.tidyAfter(ctx, &next) // first, so that whoever sees the finished run finds nothing left over
-		if run.Kind != api.RunDrill {
-			groups, _ := w.groups(ctx) // Service.maintain makes up for a failure
-			w.recordDomains(ctx, &next, groups)
-		}
+	}
+	if run.Kind != api.RunDrill && (isDone(&next) || countStarted(run) > countStarted(w.record.Run)) {
+		groups, _ := w.groups(ctx) // Service.maintain makes up for a failure
+		w.recordDomains(ctx, &next, groups, isDone(&next))
 	}
 	if err := w.store.saveRun(ctx, &next); err != nil {
 		return err
