@@ -61,6 +61,7 @@ func TestBucketServer(t *testing.T) {
 			t.Errorf("%s: probe: %v", name, err)
 		}
 	}
+	testenv.Progress(t, "the first points are in the bucket")
 	s.Stop()
 	head := epochs(3)
 	s.Start()
@@ -70,6 +71,7 @@ func TestBucketServer(t *testing.T) {
 	for name, n := range c.nodes {
 		testenv.Until(t, name+" says that the bucket works", func() bool { return n.BucketErr() == nil })
 	}
+	testenv.Progress(t, "the outage is over")
 	lost := head
 	w.keepLast(1)
 	all, packs := w.writeAt("", 0, int64(len(w.now)))
@@ -85,6 +87,7 @@ func TestBucketServer(t *testing.T) {
 	w.sameEverywhere(c, w.epoch(""))
 	c.inBucket()
 	c.collected()
+	testenv.Progress(t, "the space is freed")
 	for _, name := range []string{"n1", "n2", "n3"} { // restart to empty the memory caches
 		c.stop(name)
 		c.start(name)
