@@ -42,7 +42,10 @@ func (s *simulation) do(mv move) {
 
 func (s *simulation) pick(step int, l []move) {
 	l = slices.DeleteFunc(l, func(mv move) bool {
-		return s.paused[mv.who] > step || mv.name == "removes the pair" || mv.name == "ticks" && s.members[1-mv.who].queued > maxQueue/2
+		// A sender waits while its partner has many unread messages, which a long pause can cause.
+		unread := s.members[1-mv.who].queued
+		blocked := mv.name == "ticks" && unread > maxQueue/2 || mv.name != "receives" && unread > maxQueue*2/3
+		return s.paused[mv.who] > step || mv.name == "removes the pair" || blocked
 	})
 	if len(l) > 0 {
 		s.do(l[s.rng.IntN(len(l))])
