@@ -22,7 +22,7 @@ var raceFlags = []string{
 	"-tags=pebblegozstd", // keeps Pebble on the product's zstd, and saves compiling the C library
 	"-gcflags=all=-dwarf=false",
 	// The compressors access memory and convert an unsafe pointer for every few bytes, so they are not instrumented. The detector
-	// still sees their copies of slices, and their synchronization.
+	// therefore misses a race in which one of the two accesses is inside a compressor.
 	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0 -race=false",
 }
 
