@@ -3,6 +3,7 @@ package storepack
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/weirstor/weir/replicate/pack"
 )
@@ -47,12 +48,16 @@ func (s *Store) readShared(ref Ref, uncached bool) (*Frame, error) {
 			}
 			s.ahead.forget(ref.Pack)
 		}
+		if err := s.failures.recent(ref, time.Now()); err != nil {
+			return nil, err
+		}
 	}
+	var f *Frame
 	b, err := remote.Fetch(ref.Pack, ref.At, ref.Len)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		f, err = decodeShared(b, ref, remote, nonce)
 	}
-	f, err := decodeShared(b, ref, remote, nonce)
+	s.failures.note(ref, err, time.Now())
 	if err == nil && !uncached {
 		remote.SetCached(ref.Pack, ref.At, b)
 	}

@@ -65,11 +65,12 @@ func (o *Options) fill() {
 
 // Store is a directory of store packs. Safe for concurrent use. Only one Store may be open on a directory.
 type Store struct {
-	dir   string
-	opt   Options
-	cache *cache
-	ahead *ahead // nil if there is no bucket
-	files *files
+	dir      string
+	opt      Options
+	cache    *cache
+	ahead    *ahead // nil if there is no bucket
+	failures failures
+	files    *files
 
 	opened  time.Time
 	passing passing
