@@ -287,8 +287,10 @@ func (s *firstSyncs) storePieces(e *Epoch) error {
 }
 
 // advance switches to the maps of the committed point that ends at end, and removes the files that the checkpoint no longer
-// lists. A file that cannot be removed is ignored, and removed when the group is next opened.
+// lists.
 func (s *firstSyncs) advance(end ident.Seq) {
+	var unlisted []string
+	defer func() { s.remove(unlisted) }()
 	s.Lock()
 	defer s.Unlock()
 	for number, f := range s.volumes {
@@ -299,7 +301,7 @@ func (s *firstSyncs) advance(end ident.Seq) {
 		}
 		for stored := range f.stored {
 			if stored < now || f.current.done() {
-				_ = s.dir.fs.Remove(todoName(s.dir.path, f.id, stored))
+				unlisted = append(unlisted, todoName(s.dir.path, f.id, stored))
 				delete(f.stored, stored)
 			}
 		}
@@ -308,6 +310,8 @@ func (s *firstSyncs) advance(end ident.Seq) {
 
 // forget drops the first sync of a deleted volume.
 func (s *firstSyncs) forget(b *base) {
+	var unlisted []string
+	defer func() { s.remove(unlisted) }()
 	s.Lock()
 	defer s.Unlock()
 	f := s.volumes[b.number]
@@ -316,7 +320,15 @@ func (s *firstSyncs) forget(b *base) {
 	}
 	delete(s.volumes, b.number)
 	for end := range f.stored {
-		_ = s.dir.fs.Remove(todoName(s.dir.path, f.id, end))
+		unlisted = append(unlisted, todoName(s.dir.path, f.id, end))
+	}
+}
+
+// remove removes files of maps. It is called without the lock, so that the status does not wait for the disk. A file that cannot be
+// removed is removed when the group is next opened.
+func (s *firstSyncs) remove(names []string) {
+	for _, name := range names {
+		_ = s.dir.fs.Remove(name)
 	}
 }
 
