@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -43,6 +44,13 @@ type DiskService struct {
 	log    *slog.Logger
 
 	editions watch.Versions[*rpc.DiskStatus]
+	recent   watch.Recent[diskReports]
+}
+
+// diskReports holds what the nodes have reported about their disks.
+type diskReports struct {
+	own    map[ident.UUID]replica.DiskStatus
+	remote map[string]nodeDisks
 }
 
 // New returns a new DiskService.
@@ -102,26 +110,37 @@ func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.Disk
 			others[d.Node] = true
 		}
 	}
-	own := make(map[ident.UUID]replica.DiskStatus)
-	for _, d := range s.copies.Disks() {
-		own[d.Spec.ID] = d
+	var known diskReports
+	ask := func() (diskReports, bool) { return s.askNodes(ctx, others, group), ctx.Err() == nil }
+	if r.GetWatch() && group.IsZero() && !port.Forwarded(ctx) {
+		known = s.recent.Get(time.Now(), len(disks), ask)
+	} else {
+		known, _ = ask()
 	}
-	told := s.remoteDisks(ctx, others, group)
 	reply := &rpc.DisksReply{}
 	if port.Forwarded(ctx) {
-		reply.Disks = s.detachingDisks(disks, own)
+		reply.Disks = s.detachingDisks(disks, known.own)
 	}
 	for _, d := range disks {
 		if d.Node == s.raft.Name() {
-			reply.Disks = append(reply.Disks, diskStatus(d, own))
+			reply.Disks = append(reply.Disks, diskStatus(d, known.own))
 		} else {
-			reply.Disks = append(reply.Disks, told[d.Node].status(d))
+			reply.Disks = append(reply.Disks, known.remote[d.Node].status(d))
 		}
 	}
 	if r.GetWatch() {
 		s.keepChanged(port.Caller(ctx).Key.Subject, r.GetSince(), reply)
 	}
 	return reply, nil
+}
+
+// askNodes returns the status of this node's disks, and of the group's disks at the other nodes. A zero group stands for all.
+func (s *DiskService) askNodes(ctx context.Context, others map[string]bool, group ident.GroupID) diskReports {
+	own := make(map[ident.UUID]replica.DiskStatus)
+	for _, d := range s.copies.Disks() {
+		own[d.Spec.ID] = d
+	}
+	return diskReports{own, s.remoteDisks(ctx, others, group)}
 }
 
 // keepChanged removes the disks from a reply that have not changed since the caller's last edition.

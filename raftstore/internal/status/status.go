@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -38,6 +39,13 @@ type Service struct {
 	contacts *contact.Tracker
 
 	editions watch.Versions[describedGroup]
+	recent   watch.Recent[nodeReports]
+}
+
+// nodeReports is the result of members.Reports.NodeStatus.
+type nodeReports struct {
+	nodes   []*rpc.NodeStatus
+	reports []*peer.ReportReply
 }
 
 // New returns a new Service.
@@ -87,7 +95,11 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		AppliedIndex: index,
 	}
 	var reports []*peer.ReportReply
-	r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader)
+	if q.GetWatch() {
+		r.Nodes, reports = s.recentNodeStatus(ctx, r.Leader)
+	} else {
+		r.Nodes, reports = s.reports.NodeStatus(ctx, r.Leader)
+	}
 	if q.GetNoGroups() {
 		return r, nil
 	}
@@ -118,6 +130,20 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 		r.Groups = append(r.Groups, g.status)
 	}
 	return r, nil
+}
+
+// recentNodeStatus is members.Reports.NodeStatus for callers that poll.
+func (s *Service) recentNodeStatus(ctx context.Context, leader string) (nodes []*rpc.NodeStatus, reports []*peer.ReportReply) {
+	shared := s.recent.Get(time.Now(), consensus.View(s.raft, (*meta.State).GroupCount), func() (r nodeReports, complete bool) {
+		r.nodes, r.reports = s.reports.NodeStatus(ctx, leader)
+		return r, !slices.Contains(r.reports, nil)
+	})
+	for _, n := range shared.nodes {
+		n = proto.CloneOf(n) // the reply is filtered for its caller
+		n.Leader = n.GetName() == leader
+		nodes = append(nodes, n)
+	}
+	return nodes, shared.reports
 }
 
 // describedGroup is the status of a group without its volumes, which are decoded only if the group is sent.
