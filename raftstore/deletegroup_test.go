@@ -35,11 +35,12 @@ func TestDeletedGroupLeavesNothing(t *testing.T) {
 		wantErr(t, c.ask(gone.cl, "Provider/DeleteGroup", q), nil)
 	}
 	wantErr(t, gone.put(randomPack(100)), rpc.ErrDenied)
+	testenv.Until(t, "its manifest is deleted", func() bool { return !told(gone) })
+	c.start(away) // another group may refer to its objects there
 	testenv.Until(t, "the bucket has nothing of it", func() bool {
 		left := c.objects()
 		return !told(gone) && len(mem.Names("/packs/")) == len(left) && !slices.ContainsFunc(left, func(o meta.Object) bool { return o.Group == gone.group })
 	})
-	c.start(away)
 	for name, n := range c.nodes {
 		testenv.Until(t, name+" has no point of it", func() bool { return n.store.Copies.Verified(gone.group).IsZero() })
 	}

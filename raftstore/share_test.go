@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
+	"github.com/weirstor/weir/raftstore/consensus"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -79,4 +81,61 @@ func TestRecoverSharedBlocks(t *testing.T) {
 	if err := d.ReadAt(got, 0); err != nil || !slices.Equal(got, slices.Repeat(content, 3)) {
 		t.Errorf("the recovered point has other content: %v", err)
 	}
+}
+
+// Two groups keep one copy in the bucket, and are recovered from it. The group that uploaded the copy is then deleted. Its object is
+// removed once the other group has its own, and that group can still be recovered.
+//
+//weir:race-full-only
+func TestGroupsShareObjects(t *testing.T) {
+	mem := buckettest.New()
+	c := startBucketCluster(t, 1, mem, nil)
+	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
+	content := noise(1, 256<<10)
+	a, b := c.borrowingGateway("gw", 1<<20, nil), c.borrowingGateway("other", 1<<20, nil)
+	for _, g := range []*borrowingGateway{a, b} {
+		g.write(content, 0)
+		g.shows(c, content)
+		c.inBucket()
+		c.told("n1", g.Group())
+	}
+	onlyOf := func(g *borrowingGateway) func() bool {
+		return func() bool {
+			left := c.objects()
+			return len(left) == 1 && left[0].Group == g.Group() && len(mem.Names("/packs/")) == 1
+		}
+	}
+	testenv.Until(t, "one object has the content", onlyOf(a))
+	head := b.Commit()
+	readsBack := func() {
+		t.Helper()
+		got := make([]byte, len(content))
+		d, err := c.nodes["n1"].Device(head, b.Volume())
+		if err != nil || d.ReadAt(got, 0) != nil || !slices.Equal(got, content) {
+			t.Fatalf("the point has other content: %v", err)
+		}
+	}
+	loseCluster := func() {
+		t.Helper()
+		c.stop("n1")
+		if err := os.RemoveAll(filepath.Join(c.dir, "n1")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.recover("n1", false); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.start("n1").WaitReady(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		readsBack()
+	}
+	loseCluster() // both manifests list the object
+	raft := c.nodes[c.leader()].raft
+	term := consensus.View(raft, func(s *meta.State) uint64 { g, _ := s.Group(a.Group()); return g.Term })
+	if _, err := raft.Propose(&meta.DeleteGroup{Group: a.Group(), Term: term}); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the other group has its own object", onlyOf(b))
+	readsBack()
+	loseCluster()
 }

@@ -80,6 +80,7 @@ func (r *rebuild) heads(p *Manifest) (*roaring64.Bitmap, error) {
 	objects := roaring64.New()
 	err := p.Catalogues(func(no uint32, c *storepack.Catalogue) error {
 		objects.Add(uint64(no))
+		r.blocks[no] = 0 // the manifest of another group may have listed the object too
 		for i := range c.Frames {
 			f := &c.Frames[i]
 			r.blocks[no] += int64(len(f.Blocks))

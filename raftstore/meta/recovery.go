@@ -10,9 +10,9 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// ExtractGroup returns a State with just one group and its objects. A snapshot of that State is enough to recover the group if
-// the rest of the cluster is lost.
-func (s *State) ExtractGroup(id ident.GroupID) (*State, error) {
+// ExtractGroup returns a State with just one group, its objects, and the given objects of other groups. A snapshot of that State is
+// enough to recover the group if the rest of the cluster is lost.
+func (s *State) ExtractGroup(id ident.GroupID, foreign ...uint32) (*State, error) {
 	g := s.groups[id]
 	if g == nil {
 		return nil, fmt.Errorf("%w: group %s", rpc.ErrUnknown, id)
@@ -33,11 +33,22 @@ func (s *State) ExtractGroup(id ident.GroupID) (*State, error) {
 		c.quotas[id] = q
 	}
 	c.Objects.bucket, c.Objects.last = s.Objects.bucket, s.Objects.last|lastRounding
-	for _, o := range s.Objects.Of(id) {
+	objects := s.Objects.Of(id)
+	for _, number := range foreign {
+		o, ok := s.Objects.ByNumber(number)
+		if !ok {
+			return nil, fmt.Errorf("%w: object %d, to which group %s refers", rpc.ErrUnknown, number, id)
+		}
+		objects = append(objects, o)
+	}
+	slices.SortFunc(objects, byNumber)
+	for _, o := range objects {
 		c.Objects.known.add(o)
 	}
 	return c, nil
 }
+
+func byNumber(a, b Object) int { return cmp.Compare(a.Number, b.Number) }
 
 // lastRounding rounds up the last object number, so that the result of ExtractGroup does not change whenever another group adds
 // an object.
@@ -95,17 +106,11 @@ func (r *RecoveryInput) State() (*State, error) {
 			told[id] = t
 		}
 		for _, o := range t.Objects.All() {
-			if o.Condemned = false; r.Objects[o.Number] {
+			if r.Objects[o.Number] {
 				objects = append(objects, o)
 			}
 			newest[o.Group] = max(newest[o.Group], o.Newest)
 			s.Objects.last = max(s.Objects.last, t.Objects.last)
-		}
-	}
-	slices.SortFunc(objects, func(a, b Object) int { return cmp.Compare(a.Number, b.Number) })
-	for _, o := range objects {
-		if !s.Objects.known.add(o) {
-			return nil, fmt.Errorf("%w: object %d, %s, is listed twice", rpc.ErrBadRequest, o.Number, o.ID)
 		}
 	}
 	s.Objects.bucket, s.Plans = r.Bucket, newestPlans(r.Saved)
@@ -136,7 +141,22 @@ func (r *RecoveryInput) State() (*State, error) {
 		}
 	}
 	s.recoverInventory(slices.Concat(r.Manifests, r.Saved))
-	return s, nil
+	return s, s.recoverObjects(objects)
+}
+
+// recoverObjects adds the objects that the manifests list. Several groups may list the same one. An object stays condemned only if its
+// own group is gone, because no replica of that group is left to condemn it again.
+func (s *State) recoverObjects(objects []Object) error {
+	slices.SortFunc(objects, byNumber)
+	for _, o := range objects {
+		o.Condemned = o.Condemned && s.groups[o.Group] == nil
+		if known := s.Objects.known.numbered(o.Number); known != nil && known.id == o.ID {
+			known.condemned = known.condemned || o.Condemned
+		} else if !s.Objects.known.add(o) {
+			return fmt.Errorf("%w: object %d, %s, is listed twice", rpc.ErrBadRequest, o.Number, o.ID)
+		}
+	}
+	return nil
 }
 
 // NewestRoster returns the Roster with the highest version among states, which is the one that a recovery uses.

@@ -81,3 +81,29 @@ func TestRemnant(t *testing.T) {
 		t.Errorf("a group of which nobody knows the gateway: %v", err)
 	}
 }
+
+// The manifests of two groups list an object of a third one, which was deleted. It is recovered once, and stays condemned even if only
+// one manifest says so.
+func TestRecoverObjectOfADeletedGroup(t *testing.T) {
+	c := newCluster(t, 1)
+	for i := range byte(3) {
+		g := groupID(i + 1)
+		c.term[g] = c.must(&OpenSession{Group: g, GroupName: string('a' + rune(i)), Gateway: id(9), GatewayName: "gw"}).Term
+	}
+	owner := groupID(3)
+	number := c.must(&AddObject{Bucket: id(7), Object: Object{Group: owner, ID: pack.ID{1}, Size: 1000, Catalogue: 900}}).Object.Number
+	before, err := c.s.ExtractGroup(groupID(1), number)
+	c.must(&DeleteGroup{Group: owner, Term: c.term[owner]})
+	after, afterErr := c.s.ExtractGroup(groupID(2), number)
+	if err := errors.Join(err, afterErr); err != nil {
+		t.Fatal(err)
+	}
+	r := RecoveryInput{Node: Node{Name: "n", ID: "n/1"}, Bucket: id(8), Manifests: []*State{before, after}, Objects: map[uint32]bool{number: true}}
+	s, err := r.State()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if o := s.Objects.All(); len(o) != 1 || o[0].Group != owner || !o[0].Condemned {
+		t.Errorf("objects %+v", o)
+	}
+}

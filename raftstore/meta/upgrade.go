@@ -15,7 +15,8 @@ const LevelProtection = 7
 // LevelPairs is the first feature level at which the cluster is the witness of gateway pairs.
 const LevelPairs = 8
 
-// LevelReferences is the first feature level at which objects in the bucket may refer to blocks instead of repeating them.
+// LevelReferences is the first feature level at which objects in the bucket may refer to blocks instead of repeating them. Those
+// may be blocks of other groups, so from this level on every member confirms the deletion of an object.
 const LevelReferences = 9
 
 // LevelInventory is the first feature level with records of machines and hosts.

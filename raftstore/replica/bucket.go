@@ -17,8 +17,8 @@ func (s *Set) ChangeObjects(changed []BucketObject, gone []uint32) {
 }
 
 // ObjectUse reports which objects this node no longer references. It examines the groups for which follows returns true, and
-// lists at most limit objects of each kind. While the disk of the index is full, it confirms only objects that it has confirmed
-// before.
+// the condemned objects of all groups. It lists at most limit objects of each kind. While the disk of the index is full, it confirms
+// only objects that it has confirmed before.
 func (s *Set) ObjectUse(follows func(ident.GroupID) bool, limit int) (UnusedObjects, error) {
 	if s.bucket == nil {
 		return UnusedObjects{}, nil

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -31,6 +32,8 @@ type pool struct {
 	all   map[uint32]BucketObject
 	nodes []*node
 	deny  error // returned by Add
+
+	deleted sync.Map // has a key for each deleted group
 
 	oldMember bool // a member cannot read references
 }
@@ -64,10 +67,32 @@ func (m *member) Add(_ context.Context, g ident.GroupID, o storepack.Object) (ui
 
 func (m *member) AllowsReferences() bool { return !m.oldMember }
 
-func (m *member) Rank(ident.GroupID) int { return m.turn }
+func (m *member) Rank(g ident.GroupID) int {
+	if !m.exists(g) {
+		return -1
+	}
+	return m.turn
+}
 
-func (m *member) GroupMetadata(g ident.GroupID) ([]byte, error) {
-	return []byte("about " + g.String()), nil
+func (p *pool) exists(g ident.GroupID) bool {
+	_, deleted := p.deleted.Load(g)
+	return !deleted
+}
+
+// deleteGroup condemns the objects of a group, as the cluster does, and waits until the node has forgotten its points.
+func (p *pool) deleteGroup(n *node, g ident.GroupID) {
+	p.deleted.Store(g, true)
+	for no, o := range p.all {
+		if o.Group == g {
+			p.mark(no, true)
+		}
+	}
+	n.Reconcile(g, nil)
+	n.awaitIdle()
+}
+
+func (m *member) GroupMetadata(g ident.GroupID, foreign []uint32) ([]byte, error) {
+	return fmt.Appendf(nil, "about %s %v", g, foreign), nil
 }
 
 func (p *pool) tellLocked(changed []BucketObject, gone []uint32) {
@@ -95,7 +120,7 @@ func (p *pool) node(src *source, turn int, change func(*Options)) *node {
 		p.tb.Fatal(err)
 	}
 	n := newNode(p.tb, vfs.NewMem(), src, func(o *Options) {
-		o.Bucket, o.LiftAfter = &member{p, b, turn, ident.NewUUID()}, time.Hour
+		o.Bucket, o.LiftAfter, o.noUploader = &member{p, b, turn, ident.NewUUID()}, time.Hour, true
 		if change != nil {
 			change(o)
 		}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
 	"github.com/weirstor/weir/raftstore/manifest"
@@ -35,7 +35,7 @@ func (p *pool) pasts(n *node, src *source) []index.Manifest {
 		p.tb.Fatal(err)
 	}
 	p.tb.Cleanup(r.Close)
-	if want := "about " + src.group.String(); string(r.About) != want {
+	if want := "about " + src.group.String(); !bytes.HasPrefix(r.About, []byte(want)) {
 		p.tb.Errorf("the group is described as %q, want %q", r.About, want)
 	}
 	return []index.Manifest{{Group: src.group, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
@@ -59,6 +59,15 @@ func (p *pool) pasts(n *node, src *source) []index.Manifest {
 // remake rebuilds the node's index from the bucket, and from its local packs unless packsToo deletes them.
 func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 	p.tb.Helper()
+	return p.remakeAll(n, []*source{src}, packsToo)
+}
+
+func (p *pool) remakeAll(n *node, sources []*source, packsToo bool) index.Rebuilt {
+	p.tb.Helper()
+	var pasts []index.Manifest
+	for _, src := range sources {
+		pasts = append(pasts, p.pasts(n, src)...)
+	}
 	n.close()
 	lost := []string{"index"}
 	if packsToo {
@@ -69,7 +78,7 @@ func (p *pool) remake(n *node, src *source, packsToo bool) index.Rebuilt {
 			p.tb.Fatal(err)
 		}
 	}
-	out, err := RebuildIndex(context.Background(), n.opt, p.pasts(n, src), false, func(int64, int64) {})
+	out, err := RebuildIndex(context.Background(), n.opt, pasts, false, func(int64, int64) {})
 	if err != nil {
 		p.tb.Fatal(err)
 	}
@@ -213,14 +222,14 @@ func TestPastWasHandedOver(t *testing.T) {
 // collect deletes the objects that nothing needs, as the cluster does.
 func (p *pool) collect(n *node) {
 	p.tb.Helper()
-	u, err := n.ObjectUse(func(ident.GroupID) bool { return true }, 100)
+	u, err := n.ObjectUse(p.exists, 100)
 	if err != nil {
 		p.tb.Fatal(err)
 	}
 	for _, no := range u.Dead {
 		p.mark(no, true)
 	}
-	if u, err = n.ObjectUse(func(ident.GroupID) bool { return true }, 100); err != nil {
+	if u, err = n.ObjectUse(p.exists, 100); err != nil {
 		p.tb.Fatal(err)
 	}
 	for _, no := range u.Confirmed {

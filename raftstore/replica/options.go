@@ -52,6 +52,7 @@ type Options struct {
 	RepackAfter  time.Duration // idle time before lightly compressed data is recompressed to free space; default 30 s
 	ColdAfter    time.Duration // age at which a store pack is deduplicated and fully compressed; default DefaultColdAfter
 
+	noUploader bool // a test uploads and writes the manifests itself
 	shares
 	fastWireBytes int64 // for tests
 }

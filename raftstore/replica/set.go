@@ -61,7 +61,7 @@ func Open(opt Options) (*Set, error) {
 		}
 		return nil, errors.Join(fmt.Errorf("replica: %w", err), s.store.Close())
 	}
-	s.start()
+	s.start(&opt)
 	return s, nil
 }
 
@@ -116,7 +116,7 @@ func (s *Set) load() error {
 }
 
 // start starts the goroutines of the parts.
-func (s *Set) start() {
+func (s *Set) start(opt *Options) {
 	s.workers.Start(&s.wg)
 	s.wg.Go(s.compactor.Run)
 	s.wg.Go(s.counter.run)
@@ -127,7 +127,9 @@ func (s *Set) start() {
 	s.wg.Go(s.disks.Watch)
 	if s.bucket != nil {
 		s.wg.Go(cloud.NewIndexer(s.bucket, s.groups, s.deleter, s.compactor.Signal).Run)
-		s.wg.Go(cloud.NewUploader(s.bucket, s.groups, s.deleter).Run)
+		if !opt.noUploader {
+			s.wg.Go(cloud.NewUploader(s.bucket, s.groups, s.deleter).Run)
+		}
 	} else {
 		s.wg.Go(s.compactor.RunCold)
 	}

@@ -49,17 +49,24 @@ func (n *node) quotaBytes(src *source) (bytes int64) {
 	return bytes
 }
 
-// Two groups have two copies each. The rules decide how many are stored, but never what a group's quota counts.
-func TestSharingFollowsTheRules(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(*Options)
-		copies float64
-	}{
+// sharingRule is a setting, and the number of copies that it leaves if two groups have two each.
+type sharingRule struct {
+	change func(*Options)
+	copies float64
+}
+
+func sharingRules(t *testing.T) map[string]sharingRule {
+	return map[string]sharingRule{
 		"one domain":  {func(*Options) {}, 1},
 		"two domains": {func(o *Options) { o.Domain = func(g ident.GroupID) string { return g.String() } }, 2},
 		"encrypted":   {func(o *Options) { o.Keys = keystest.Ring(t, o.FS, "node/keys") }, 2},
 		"off":         {func(o *Options) { o.Domain = nil }, 4},
-	} {
+	}
+}
+
+// Two groups have two copies each. The rules decide how many are stored, but never what a group's quota counts.
+func TestSharingFollowsTheRules(t *testing.T) {
+	for name, c := range sharingRules(t) {
 		t.Run(name, func(t *testing.T) {
 			a := newSource(t, 1)
 			b, content := a.sibling(), a.random(copyBytes)
@@ -257,28 +264,72 @@ func TestBucketKeepsOneCopy(t *testing.T) {
 	}
 }
 
-// A store whose groups share blocks gets a bucket. Each group is then recovered from its own objects.
-func TestSharedStoreMovesToBucket(t *testing.T) {
+// A store whose groups may share blocks gets a bucket. The rules decide how many copies are uploaded. Each group is recovered from its
+// own manifest.
+func TestBucketSharingFollowsTheRules(t *testing.T) {
+	for name, c := range sharingRules(t) {
+		t.Run(name, func(t *testing.T) {
+			p, a := newPool(t), newSource(t, 1)
+			var bucket Bucket
+			n := p.node(a, 0, func(o *Options) { unthrottled(o); c.change(o); bucket, o.Bucket = o.Bucket, nil })
+			b, content := a.sibling(), a.random(copyBytes)
+			n.addCopy(a, slices.Concat(content, content), 0)
+			q := n.addCopy(b, slices.Concat(content, content), leaf.BlockSize)
+			n.shrink()
+			n.close()
+			n.opt.Bucket = bucket
+			n.open()
+			p.uploadAll(n)
+			wantCopies(t, p.objectBytes(), c.copies)
+			wantCopies(t, n.quotaBytes(b), 2)
+			n.tell(cloud.NewManifestWriter(n.bucket, n.groups, n.deleter))
+			p.remake(n, b, true)
+			n.check(q)
+		})
+	}
+}
+
+// An object is kept for the manifest of another group after that group has stopped referring to it, even on a node that does not
+// follow the object's own group.
+func TestManifestKeepsForeignObject(t *testing.T) {
 	p, a := newPool(t), newSource(t, 1)
-	var bucket Bucket
-	n := p.node(a, 0, func(o *Options) { unthrottled(o); bucket, o.Bucket = o.Bucket, nil })
+	n := p.node(a, 0, unthrottled)
 	b, content := a.sibling(), a.random(copyBytes)
 	n.addCopy(a, content, 0)
-	q := n.addCopy(b, slices.Concat(content, content), leaf.BlockSize)
-	n.shrink()
-	n.close()
-	n.opt.Bucket = bucket
-	n.open()
 	p.uploadAll(n)
-	wantCopies(t, p.objectBytes(), 2)
-	n.tell(cloud.NewManifestWriter(n.bucket, n.groups, n.deleter))
-	for _, o := range p.all {
-		if o.Group == a.group {
-			p.mem.Lose(p.mem.Names(o.ID.String())[0])
-		}
+	q := n.addCopy(b, content, 0)
+	p.uploadAll(n)
+	p.deleteGroup(n, a.group)
+	manifests := cloud.NewManifestWriter(n.bucket, n.groups, n.deleter)
+	n.tell(manifests)
+	const shared = 1 | storepack.Shared
+	n.must(cloud.NewUploader(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()))
+	if p.collect(n); n.store.Index.Packs.Usage(shared).Live != 0 || !p.all[shared].Condemned {
+		t.Fatalf("after the rewrite: %+v, %+v", n.store.Index.Packs.Usage(shared), p.all[shared])
 	}
+	n.tell(manifests)
+	p.collect(n)
+	wantCopies(t, p.objectBytes(), 1)
 	p.remake(n, b, true)
 	n.check(q)
+}
+
+// A group is deleted while its manifest waits for an upload. The node still removes the pinned point, and releases the objects.
+func TestGroupIsDeletedBeforeItsManifest(t *testing.T) {
+	p, src := newPool(t), newSource(t, 1)
+	n := p.node(src, 0, unthrottled)
+	n.addCopy(src, src.random(copyBytes), 0)
+	p.uploadAll(n)
+	manifests := cloud.NewManifestWriter(n.bucket, n.groups, n.deleter)
+	n.tell(manifests)
+	n.addCopy(src, src.random(copyBytes), 0)
+	n.must(manifests.WriteNow(t.Context()))
+	p.deleteGroup(n, src.group)
+	testenv.Until(t, "the objects are deleted", func() bool {
+		n.must(manifests.WriteNow(t.Context()))
+		p.collect(n)
+		return len(p.all) == 0
+	})
 }
 
 // A pack with a full reference file gets no further references. The next copy is stored, and later ones refer to that.

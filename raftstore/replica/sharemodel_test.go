@@ -17,7 +17,6 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/keys/keystest"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/cloud"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -269,51 +268,63 @@ func (p *pool) uploadAll(n *node) {
 	})
 }
 
-// TestBucketSharingModel uploads duplicates, deletes points, rewrites and deletes objects, and recovers the node from the bucket alone.
+// TestBucketSharingModel uploads duplicates of three groups, deletes points and groups, rewrites and deletes objects, and recovers the
+// node from the bucket alone.
 func TestBucketSharingModel(t *testing.T) {
 	for i := range *shareSeeds / 2 {
 		seed := testenv.Seed(t) + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			p, src := newPool(t), newSource(t, seed)
-			src.addVolume(400<<10 + 512)
-			library := append(src.words(96<<10), src.random(96<<10)...)
-			n := p.node(src, 0, func(o *Options) {
+			p, first := newPool(t), newSource(t, seed)
+			m := &shareModel{rng: first.rng, library: append(first.words(96<<10), first.random(96<<10)...), keep: map[*source][]*sourcePoint{}}
+			m.node = p.node(first, 0, func(o *Options) {
 				if unthrottled(o); seed%2 == 1 {
 					o.Keys = keystest.Ring(t, o.FS, "node/keys")
 				}
 			})
-			var keep []*sourcePoint
+			m.sources = []*source{m.newGroup(first), m.newGroup(first), m.newGroup(first)}
 			for round := range 12 {
-				for range 1 + src.rng.IntN(2) {
-					src.step(len(keep) > 2, keep)
-					src.duplicate(library)
-					keep = append(keep, n.ingest(src))
+				if round%3 == 2 {
+					i := m.rng.IntN(len(m.sources))
+					p.deleteGroup(m.node, m.sources[i].group)
+					delete(m.keep, m.sources[i])
+					m.sources[i] = m.newGroup(first)
 				}
-				p.uploadAll(n)
-				keep = src.forget(keep, keep[len(keep)-1])
-				n.Reconcile(src.group, kept(keep))
-				n.awaitIdle()
-				before := n.store.Index.Packs.All()
-				n.must(cloud.NewUploader(n.bucket, n.groups, n.deleter).RewriteSparse(t.Context()))
-				for no, u := range before {
-					if live := n.store.Index.Packs.Usage(no).Live; storepack.IsShared(no) && 2*u.Live <= u.Total && live > 0 {
-						t.Fatalf("round %d: %d blocks stay in the mostly dead object %x", round, live, no)
-					}
+				for _, src := range m.sources {
+					src.step(len(m.keep[src]) > 2, m.keep[src])
+					src.duplicate(m.library)
+					newest := m.ingest(src)
+					m.keep[src] = src.forget(append(m.keep[src], newest), newest)
 				}
-				n.tell(cloud.NewManifestWriter(n.bucket, n.groups, n.deleter))
-				p.collect(n)
+				p.uploadAll(m.node)
+				m.reconcile()
+				m.emptyObjects(p)
 				if round%4 == 3 {
-					p.remake(n, src, true)
-					p.indexed(n)
+					p.remakeAll(m.node, m.sources, true)
+					p.indexed(m.node)
 				}
-				for _, q := range keep {
-					n.check(q)
-				}
-				n.awaitCounts()
+				m.checkAll()
 			}
-			if !n.store.Index.HasReferences() {
+			if !m.store.Index.HasReferences() {
 				t.Error("no block was shared")
 			}
 		})
 	}
+}
+
+// emptyObjects rewrites and deletes objects until none is left that was mostly dead or condemned at the start.
+func (m *shareModel) emptyObjects(p *pool) {
+	m.tb.Helper()
+	victims := m.store.Index.Packs.Sparse()
+	uploader, manifests := cloud.NewUploader(m.bucket, m.groups, m.deleter), cloud.NewManifestWriter(m.bucket, m.groups, m.deleter)
+	testenv.Until(m.tb, "the objects are emptied and deleted", func() bool {
+		m.must(uploader.RewriteSparse(m.tb.Context()))
+		m.tell(manifests)
+		p.collect(m.node)
+		for no, o := range p.all {
+			if _, sparse := victims[no]; sparse || o.Condemned {
+				return false
+			}
+		}
+		return true
+	})
 }

@@ -331,11 +331,15 @@ func (p *Bucket) PutKey(ctx context.Context, id keys.ID, wrapped []byte, fresh b
 }
 
 // GroupMetadata implements replica.Bucket. It returns a snapshot of the group's part of the State.
-func (p *Bucket) GroupMetadata(g ident.GroupID) ([]byte, error) {
+func (p *Bucket) GroupMetadata(g ident.GroupID, foreign []uint32) ([]byte, error) {
 	if !p.raft.Running() {
 		return nil, fmt.Errorf("%w: this node has not caught up with the cluster yet", rpc.ErrNoQuorum)
 	}
-	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.ExtractGroup(g) })
+	numbers := make([]uint32, len(foreign))
+	for i, no := range foreign {
+		numbers[i] = no &^ storepack.Shared
+	}
+	s, err := consensus.Try(p.raft, func(s *meta.State) (*meta.State, error) { return s.ExtractGroup(g, numbers...) })
 	if err != nil {
 		return nil, err
 	}

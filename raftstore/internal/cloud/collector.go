@@ -90,28 +90,24 @@ func contains(l []uint32, no uint32) bool {
 	return ok
 }
 
-// unanimous returns the objects that satisfy fits and that every node following their group has listed in a recent report.
-// pick selects the list.
-func (k *Collector) unanimous(s *meta.State, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
-	any, by := k.reports.ReportedObjects(pick)
+// unanimous returns the objects that satisfy fits and that every node following their group has listed in a recent report. With
+// everyNode, the other members must have listed them too. pick selects the list.
+func (k *Collector) unanimous(s *meta.State, everyNode bool, pick func(members.ObjectReport) []uint32, fits func(meta.Object) bool) []meta.Object {
+	listed, by := k.reports.ReportedObjects(pick)
 	var out []meta.Object
-	for _, no := range any {
+	for _, no := range listed {
 		o, ok := s.Objects.ByNumber(no)
-		if !ok || !fits(o) || s.Deleted(o.Group) { // see purgeGroups
-			continue
-		}
-		all := true
-		for _, node := range s.Members.All() {
-			if s.Follows(node.Name, o.Group) && !contains(by[node.ID], no) {
-				all = false
-			}
-		}
-		if all {
+		if ok && fits(o) && !slices.ContainsFunc(s.Members.All(), func(node meta.Node) bool {
+			return (everyNode || s.Follows(node.Name, o.Group)) && !contains(by[node.ID], no)
+		}) {
 			out = append(out, o)
 		}
 	}
 	return out
 }
+
+// groupsShare reports whether a group may refer to the objects of another. Any member may then need an object.
+func groupsShare(s *meta.State) bool { return s.Level() >= meta.LevelReferences }
 
 // MarkObjects returns the commands that condemn objects that no node references, and that spare condemned objects that a
 // node does reference.
@@ -119,7 +115,7 @@ func (k *Collector) MarkObjects() []meta.Command {
 	condemn, spare := &meta.MarkObjects{Mark: meta.Condemn}, &meta.MarkObjects{Mark: meta.Spare}
 	k.raft.Read(func(s *meta.State) {
 		dead := func(r members.ObjectReport) []uint32 { return r.Dead }
-		for _, o := range k.unanimous(s, dead, func(o meta.Object) bool { return !o.Condemned }) {
+		for _, o := range k.unanimous(s, false, dead, func(o meta.Object) bool { return !o.Condemned }) {
 			condemn.Numbers = append(condemn.Numbers, o.Number)
 		}
 		needed, _ := k.reports.ReportedObjects(func(r members.ObjectReport) []uint32 { return r.Needed })
@@ -146,20 +142,16 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		looked, cleared := time.Now(), 0
+		looked, purged := time.Now(), map[ident.GroupID]bool{}
 		for goOn := true; goOn; goOn = backoff.Sleep(ctx, bucketInterval) == nil {
 			if err := k.bucket.assignIdentity(ctx); err != nil { // failed requests are reported by Store.BucketErr
 				k.log.Debug("naming the bucket", "err", err)
 			}
-			err := k.deleteObjects(ctx)
-			if deleted := consensus.View(k.raft, (*meta.State).DeletedGroups); err == nil && len(deleted) > cleared {
-				if err = k.purgeGroups(ctx, deleted); err == nil {
-					cleared = len(deleted)
-				}
-			}
+			err := errors.Join(k.purgeGroups(ctx, purged), k.deleteObjects(ctx, purged))
 			if err == nil && time.Since(looked) >= k.bucket.config.OrphanInterval {
 				err = k.deleteOrphans(ctx)
-				looked, cleared = time.Now(), 0 // a lagging node may have uploaded a deleted group's manifest again
+				looked = time.Now()
+				clear(purged) // a lagging node may have uploaded a deleted group's manifest again
 			}
 			if err != nil && ctx.Err() == nil {
 				k.log.Warn("cannot delete unreferenced objects from the bucket", "err", err)
@@ -170,12 +162,15 @@ func (k *Collector) Start(ctx context.Context) (wait func()) {
 }
 
 // deleteObjects deletes the condemned objects that all nodes have confirmed, and removes them from the State. The next
-// leader can safely repeat this after a crash: no node references them, and their names are never used again.
-func (k *Collector) deleteObjects(ctx context.Context) error {
+// leader can safely repeat this after a crash: no node references them, and their names are never used again. The objects of a
+// deleted group wait until it is purged, so that a recovery never finds a point without its content.
+func (k *Collector) deleteObjects(ctx context.Context, purged map[ident.GroupID]bool) error {
 	var todo []meta.Object
 	k.raft.Read(func(s *meta.State) {
 		confirmed := func(r members.ObjectReport) []uint32 { return r.Confirmed }
-		todo = k.unanimous(s, confirmed, func(o meta.Object) bool { return o.Condemned })
+		todo = k.unanimous(s, groupsShare(s), confirmed, func(o meta.Object) bool {
+			return o.Condemned && (!s.Deleted(o.Group) || purged[o.Group])
+		})
 	})
 	return k.drop(ctx, todo)
 }
@@ -255,25 +250,35 @@ func (k *Collector) deleteBanned(ctx context.Context, ids []pack.ID) error {
 	return nil
 }
 
-// purgeGroups removes deleted groups from the bucket. The manifest goes first, so that a recovery never finds a point
-// without its content. No confirmation is needed, because no node reads a deleted group.
-func (k *Collector) purgeGroups(ctx context.Context, deleted []ident.GroupID) error {
-	told, err := manifest.Groups(ctx, k.bucket)
+// purgeGroups removes the manifests of deleted groups from the bucket, and adds those groups to purged. In a cluster whose groups
+// cannot share objects, it also deletes their objects, because older nodes do not report on a deleted group.
+func (k *Collector) purgeGroups(ctx context.Context, purged map[ident.GroupID]bool) error {
+	deleted := slices.DeleteFunc(consensus.View(k.raft, (*meta.State).DeletedGroups), func(g ident.GroupID) bool { return purged[g] })
+	if len(deleted) == 0 {
+		return nil
+	}
+	withManifest, err := manifest.Groups(ctx, k.bucket)
 	if err != nil {
 		return err
 	}
 	for _, g := range deleted {
-		if slices.Contains(told, g) {
+		if slices.Contains(withManifest, g) {
 			if err := manifest.Delete(ctx, k.bucket, g); err != nil {
 				return err
 			}
 		}
-		objects := consensus.View(k.raft, func(s *meta.State) []meta.Object { return s.Objects.Of(g) })
+		var objects []meta.Object
+		k.raft.Read(func(s *meta.State) {
+			if !groupsShare(s) {
+				objects = s.Objects.Of(g)
+			}
+		})
 		for some := range slices.Chunk(objects, objectsPerRound) {
 			if err := k.drop(ctx, some); err != nil {
 				return err
 			}
 		}
+		purged[g] = true
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (p *manifests) add(ctx context.Context, g ident.GroupID) error {
 	}
 	p.states = append(p.states, s)
 	p.index = append(p.index, index.Manifest{Group: g, In: r, Catalogues: func(f func(uint32, *storepack.Catalogue) error) error {
-		return p.catalogues(ctx, s.Objects.Of(g), f)
+		return p.catalogues(ctx, s.Objects.All(), f)
 	}})
 	return nil
 }

@@ -88,12 +88,12 @@ func (b *objectBuilder) build(ctx context.Context, frames []store.Frame) (o *new
 	return o, n, err
 }
 
-// hints returns the hints to the objects of a group.
+// hints returns the hints to the objects that a group may refer to.
 func (h *Objects) hints(id ident.GroupID) index.Hints {
-	return h.s.Index.Hints("bucket/" + id.String())
+	return h.s.Index.Hints("bucket/" + h.s.DomainOf(id))
 }
 
-// findCopies searches the group's objects for the blocks of frames.
+// findCopies searches the objects of the group's deduplication domain for the blocks of frames.
 func (b *objectBuilder) findCopies(ctx context.Context, frames []store.Frame) error {
 	h := b.objects
 	if b.s.Opt.Domain == nil || !h.bucket.AllowsReferences() {

@@ -5,5 +5,5 @@
 // list of points. Objects is the table of objects that all three use.
 //
 // The cluster deletes an object in two steps. It first condemns the object, after which no new entry may refer to it. It deletes
-// the object when the replicas have confirmed that their durable state has no reference to it.
+// the object when the nodes have confirmed that their durable state has no reference to it.
 package cloud

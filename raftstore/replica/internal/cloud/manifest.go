@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/manifest"
@@ -76,6 +74,7 @@ func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 			errs = append(errs, t.handOver(ctx, g))
 		}
 		if rank != 0 { // a negative rank may only mean that the cluster's state is not known yet
+			t.dropPick(g)
 			continue
 		}
 		delete(t.oldestSeen, g.ID())
@@ -95,7 +94,21 @@ func (t *ManifestWriter) round(ctx context.Context, now time.Time) error {
 		}
 	}
 	t.deleter.EndLingering(t.writtenUpTo(groups, now))
-	return errors.Join(errs...)
+	return errors.Join(append(errs, t.releaseFormerGroups())...)
+}
+
+// releaseFormerGroups stops protecting objects for the groups that were deleted, or that have moved to other nodes.
+func (t *ManifestWriter) releaseFormerGroups() error {
+	for _, id := range t.objects.groupsWithManifest() {
+		g, err := t.groups.Get(id)
+		if err == nil && g.Newest() == nil && t.objects.bucket.Rank(id) < 0 {
+			err = t.objects.dropManifestObjects(id)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // WriteNow writes all pending manifests without the usual pause between two of them. Tests use it in place of the Uploader's loop.
@@ -109,10 +122,7 @@ func (t *ManifestWriter) WriteNow(ctx context.Context) error {
 // handOver stops writing the manifest of a group that another node is now responsible for. The objects of this node's last
 // manifest are kept until the other node's manifest has replaced it.
 func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
-	if k := t.state[g.ID()]; k != nil && k.next != 0 {
-		g.Unpin(manifestPin)
-		g.Schedule()
-	}
+	t.dropPick(g)
 	delete(t.state, g.ID())
 	if !t.objects.HasManifest(g.ID()) {
 		return nil
@@ -123,6 +133,15 @@ func (t *ManifestWriter) handOver(ctx context.Context, g *group.Group) error {
 	}
 	delete(t.oldestSeen, g.ID())
 	return t.objects.dropManifestObjects(g.ID())
+}
+
+// dropPick releases the point whose manifest is pending, so that a node can remove a group that it no longer stores.
+func (t *ManifestWriter) dropPick(g *group.Group) {
+	if k := t.state[g.ID()]; k != nil && k.next != 0 {
+		k.next = 0
+		g.Unpin(manifestPin)
+		g.Schedule()
+	}
 }
 
 // mayBeOurs reports whether any of the group's manifests in the bucket may be this node's. A manifest from an older release does
@@ -173,7 +192,8 @@ func (t *ManifestWriter) pick(g *group.Group, k *manifestState, now time.Time) b
 }
 
 func (t *ManifestWriter) sameAbout(id ident.GroupID, k *manifestState) bool {
-	about, err := t.objects.bucket.GroupMetadata(id)
+	h := t.objects
+	about, err := h.bucket.GroupMetadata(id, h.foreign(id, h.manifestObjects(id)))
 	return err == nil && sha256.Sum256(about) == k.about
 }
 
@@ -220,7 +240,7 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 		err = h.addManifestObjects(g.ID(), objects)
 	}
 	if err == nil {
-		about, err = h.bucket.GroupMetadata(g.ID()) // called last, so that the description includes the objects
+		about, err = h.bucket.GroupMetadata(g.ID(), h.foreign(g.ID(), objects)) // called last, so that the description includes the objects
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.Abandon())
@@ -229,85 +249,4 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 		return nil, err // either manifest may be in the bucket now, so the objects of both are kept
 	}
 	return about, h.setManifestObjects(g.ID(), objects)
-}
-
-// addManifestObjects protects the objects of a new manifest from deletion, in addition to those of the previous one.
-func (h *Objects) addManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
-	h.mu.Lock()
-	both := objects.Clone()
-	if h.manifests[id] != nil {
-		both.Or(h.manifests[id])
-	}
-	gone := false
-	for it := objects.Iterator(); it.HasNext(); {
-		o := h.byNumber[uint32(it.Next())]
-		gone = gone || o == nil || o.Condemned
-	}
-	if !gone {
-		h.manifests[id] = both
-	}
-	h.mu.Unlock()
-	if gone {
-		return errors.New("an object that a manifest needs is being deleted; the manifest is written again")
-	}
-	return h.s.Index.Objects.PutManifest(id, both)
-}
-
-// setManifestObjects protects exactly the given objects for the group's manifest.
-func (h *Objects) setManifestObjects(id ident.GroupID, objects *roaring64.Bitmap) error {
-	if err := h.s.Index.Objects.PutManifest(id, objects); err != nil {
-		return err
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.manifests[id] = objects
-	return nil
-}
-
-// HasManifest reports whether this node protects objects for a manifest of the group.
-func (h *Objects) HasManifest(id ident.GroupID) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.manifests[id] != nil
-}
-
-// dropManifestObjects stops protecting objects for the group's manifest.
-func (h *Objects) dropManifestObjects(id ident.GroupID) error {
-	h.mu.Lock()
-	_, had := h.manifests[id]
-	delete(h.manifests, id)
-	delete(h.manifestPoint, id)
-	h.mu.Unlock()
-	if !had {
-		return nil
-	}
-	return h.s.Index.Objects.ForgetManifest(id)
-}
-
-func (h *Objects) setManifestPoint(id ident.GroupID, number uint64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.manifestPoint[id] = number
-}
-
-// manifestHasDead reports whether the group's manifest protects an object that no index entry refers to.
-func (h *Objects) manifestHasDead(id ident.GroupID) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.manifests[id] == nil {
-		return false
-	}
-	for it := h.manifests[id].Iterator(); it.HasNext(); {
-		if no := uint32(it.Next()); h.byNumber[no] != nil && h.s.Index.Packs.Usage(no).Live == 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// ManifestPoint returns the number of the newest point in a manifest that this node has written for the group since Open, or 0.
-func (h *Objects) ManifestPoint(id ident.GroupID) uint64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.manifestPoint[id]
 }

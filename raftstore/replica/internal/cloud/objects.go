@@ -40,8 +40,9 @@ type Bucket interface {
 	// Add makes the cluster agree on an uploaded object, whose o.Pack is not set yet. It returns the object's number with
 	// storepack.Shared set. All nodes learn the number through replica.Set.ChangeObjects.
 	Add(ctx context.Context, g ident.GroupID, o storepack.Object) (no uint32, err error)
-	// GroupMetadata returns a description from which the group can be recreated with the points in its manifest.
-	GroupMetadata(g ident.GroupID) ([]byte, error)
+	// GroupMetadata returns a description from which the group can be recreated with the points in its manifest. foreign lists the
+	// objects of other groups that those points refer to.
+	GroupMetadata(g ident.GroupID, foreign []uint32) ([]byte, error)
 	manifest.Bucket
 	// Self returns the identity of this node's data directory.
 	Self() ident.UUID
@@ -244,11 +245,16 @@ func (h *Objects) Pin(no uint32) bool {
 	return true
 }
 
-// pinLive is like Pin, but also requires that the object belongs to the group and has live blocks. The node then cannot have
-// confirmed the object's deletion, even if it is replaying the Raft log and does not know yet that the object is condemned.
+// pinLive is like Pin, but also requires that the group may refer to the object, and that the object has live blocks. The node then
+// cannot have confirmed the object's deletion, even if it is replaying the Raft log and does not know yet that the object is condemned.
 func (h *Objects) pinLive(g ident.GroupID, no uint32) (BucketObject, bool) {
 	o, err := h.Find(no)
-	return o, err == nil && o.Group == g && h.s.Index.Packs.Usage(no).Live > 0 && h.Pin(no)
+	return o, err == nil && h.mayShare(g, o.Group) && h.s.Index.Packs.Usage(no).Live > 0 && h.Pin(no)
+}
+
+func (h *Objects) mayShare(a, b ident.GroupID) bool {
+	domain := h.s.DomainOf(a)
+	return a == b || domain != "" && domain == h.s.DomainOf(b)
 }
 
 func (h *Objects) unpin(no uint32) {
@@ -263,8 +269,8 @@ func (h *Objects) unpin(no uint32) {
 type Unused struct {
 	Dead      []uint32 // indexed, unreferenced and not yet condemned
 	Confirmed []uint32 // condemned and durably unreferenced; no reference is added while they stay condemned
-	Needed    []uint32 // condemned, but still referenced
-	Past      int      // number of objects that only the current manifest of their group references
+	Needed    []uint32 // condemned, but still referenced, and of a group that the node follows
+	Past      int      // number of objects that only a current manifest references
 }
 
 // Unused reports which objects this node no longer references. replica.Set.ObjectUse documents the contract.
@@ -306,7 +312,8 @@ func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fr
 	for _, number := range roaring64.Or(h.s.Index.Packs.Unreferenced(&h.all), &h.condemned).ToArray() {
 		no := uint32(number)
 		o := h.byNumber[no]
-		if !follows(o.Group) {
+		own := follows(o.Group)
+		if !own && !o.Condemned {
 			continue
 		}
 		used := h.usedLocked(o)
@@ -316,7 +323,7 @@ func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fr
 		switch {
 		case !o.Condemned && !used && o.indexed && len(u.Dead) < limit:
 			u.Dead = append(u.Dead, no)
-		case o.Condemned && used && len(u.Needed) < limit:
+		case o.Condemned && used && own && len(u.Needed) < limit:
 			u.Needed = append(u.Needed, no)
 		case o.Condemned && !used && len(u.Confirmed)+len(fresh) < limit:
 			if o.synced {
@@ -330,8 +337,15 @@ func (h *Objects) use(follows func(ident.GroupID) bool, limit int) (u Unused, fr
 }
 
 func (h *Objects) usedLocked(o *object) bool {
-	named := h.manifests[o.Group]
-	return o.pins > 0 || h.s.Index.Packs.Usage(o.Pack).Live > 0 || named != nil && named.Contains(uint64(o.Pack))
+	if o.pins > 0 || h.s.Index.Packs.Usage(o.Pack).Live > 0 {
+		return true
+	}
+	for _, named := range h.manifests {
+		if named.Contains(uint64(o.Pack)) {
+			return true
+		}
+	}
+	return false
 }
 
 // confirm is called after the index was synced. It marks and returns the objects that were neither spared nor referenced

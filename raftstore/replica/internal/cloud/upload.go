@@ -34,8 +34,9 @@ type Uploader struct {
 	groupsIn map[uint32]map[ident.GroupID]bool // the groups that have blocks in each closed pack
 	tried    map[uint32]int64                  // live block counts of objects that a rewrite could not empty
 
-	referenced map[ident.GroupID]map[uint32]bool // rewritten objects to which references of other objects may point
-	nextSearch time.Time                         // see rewriteReferenced
+	triedForeign map[reference]int64               // live block counts of other groups' objects when their search was queued
+	referenced   map[ident.GroupID]map[uint32]bool // objects that are to be emptied, by the group whose entries must be searched for them
+	nextSearch   time.Time                         // see rewriteReferenced
 }
 
 // NewUploader returns an Uploader for the groups in the table.
@@ -198,89 +199,4 @@ func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (
 		return err
 	}
 	return h.waitIndexed(ctx, no)
-}
-
-// RewriteSparse copies the live blocks of mostly dead objects into new objects.
-func (u *Uploader) RewriteSparse(ctx context.Context) error {
-	h := u.objects
-	var bad error
-	for _, o := range h.mostlyDead(u.tried) {
-		if h.bucket.Rank(o.Group) != 0 {
-			continue
-		}
-		if !h.Pin(o.Pack) {
-			continue
-		}
-		frames, err := u.framesOf(ctx, o)
-		if err == nil {
-			err = u.uploadFrames(ctx, o.Group, frames)
-		}
-		h.unpin(o.Pack)
-		if err != nil {
-			err = fmt.Errorf("empty object %d of the bucket: %w", o.Pack&^storepack.Shared, err)
-		}
-		if err != nil && !store.IsDamage(err) {
-			return err
-		}
-		bad = cmp.Or(bad, err)
-		u.tried[o.Pack] = h.s.Index.Packs.Usage(o.Pack).Live
-		if u.tried[o.Pack] > 0 && h.s.Index.HasReferences() {
-			if u.referenced[o.Group] == nil {
-				u.referenced[o.Group] = map[uint32]bool{}
-			}
-			u.referenced[o.Group][o.Pack] = true
-		}
-	}
-	return errors.Join(bad, u.rewriteReferenced(ctx))
-}
-
-// Limits of the search for references to mostly dead objects.
-const (
-	searchPause = 100     // the pause after a search, as a multiple of the time that it took
-	searchLimit = 1 << 15 // references that one search returns
-)
-
-// rewriteReferenced moves the blocks out of mostly dead objects that the catalogues of those objects do not name. That needs a
-// search of the group's entries, so it handles all such objects of a group together.
-func (u *Uploader) rewriteReferenced(ctx context.Context) error {
-	for id, objects := range u.referenced {
-		began := time.Now()
-		if began.Before(u.nextSearch) {
-			break
-		}
-		found, err := u.objects.s.SearchEntries(ctx, store.Search{Packs: objects, Group: id, Limit: searchLimit})
-		u.nextSearch = began.Add(searchPause * time.Since(began))
-		frames := make([]store.Frame, len(found))
-		for i := range found {
-			frames[i] = store.Frame(found[i])
-		}
-		err = cmp.Or(err, u.uploadFrames(ctx, id, frames))
-		if err == nil && len(found) < searchLimit || store.IsDamage(err) {
-			delete(u.referenced, id)
-		}
-		if err != nil {
-			return fmt.Errorf("empty objects of group %s in the bucket: %w", id, err)
-		}
-	}
-	return nil
-}
-
-// framesOf lists the frames of an object, translated to the volume numbers of this node's index.
-func (u *Uploader) framesOf(ctx context.Context, o BucketObject) ([]store.Frame, error) {
-	c, err := u.objects.catalogue(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	_, numbers, err := u.objects.s.VolumesOf(o.Group)
-	if err != nil {
-		return nil, err
-	}
-	var out []store.Frame
-	for _, r := range c.Contents(o.Pack) {
-		if same := numbers[c.Volumes[r.Head.Volume]]; len(same) > 0 && r.Ref.Pack == o.Pack {
-			r.Head.Volume = same[0]
-			out = append(out, store.Frame(r))
-		}
-	}
-	return out, nil
 }
