@@ -20,6 +20,11 @@ const (
 	// slow to package says little about the next.
 	hurryRate = 50e6
 
+	// slowRate is the link rate, in bytes per second, that the strongest compressor fills on two cores. It is measured with epochs
+	// that send at least slowSample bytes.
+	slowRate   = 3e6
+	slowSample = 1 << 20
+
 	// An epoch is scattered if it has at least scatteredWrites writes, of less than scatteredBytes on average. Writes are counted
 	// instead of extents, because the appends to a database's journal form one extent.
 	scatteredWrites = 128
@@ -39,6 +44,7 @@ type pacer struct {
 	took  time.Duration // duration of the last large epoch; 0: there was none
 	burst int64         // bytes of the burst so far; 0: there is none
 
+	slowLink bool      // the link is slower than slowRate
 	behind   bool      // packaging at the balanced pace does not keep up with the hosts
 	lastBulk time.Time // when the last epoch was sealed, if it could use bulk packs
 }
@@ -47,7 +53,8 @@ type pacer struct {
 // session equal those already sent.
 type effort struct {
 	pace       codec.Pace
-	bulk       bool  // the epoch may use bulk packs: packaging is the bottleneck, or this is a burst on a fast link
+	bulk       bool // the epoch may use bulk packs: packaging is the bottleneck, or this is a burst on a fast link
+	slowLink   bool
 	bytes      int64 // size of the epoch
 	burstBytes int64 // bytes of the same burst before and after the epoch
 }
@@ -55,7 +62,7 @@ type effort struct {
 // choose returns the effort for the next epoch, which has the given size. slow means that packaging has been the
 // bottleneck for a long time, regardless of epoch size.
 func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
-	e := effort{bytes: bytes}
+	e := effort{bytes: bytes, slowLink: p.slowLink}
 	switch {
 	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
 		e.pace, e.burstBytes = p.pace, p.burst+backlog
@@ -111,6 +118,7 @@ func (p *pacer) overlaps(e effort) bool {
 // committed updates the pace from the stage times of a committed epoch. Hurried takes less than half the time and
 // produces a third more bytes, so the thresholds are far apart to avoid oscillation.
 func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
+	p.noteLinkRate(packBytes, t)
 	if e.bytes < p.least {
 		return
 	}
@@ -122,6 +130,17 @@ func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	case link > 2*packaging, link > packaging/2 && e.pace != codec.PaceCPUBound && e.pace != codec.PaceCatchUp:
 		p.pace = codec.PaceLinkBound
 	}
+}
+
+// noteLinkRate decides whether the link is slow. Stronger compression shortens the wait for the link, so the link counts as slow
+// until packaging takes most of the time.
+func (p *pacer) noteLinkRate(packBytes int64, t stages.Times) {
+	if packBytes < slowSample {
+		return
+	}
+	link, packaging := t[stages.Link], t[stages.Packaging]
+	slow := float64(packBytes) < slowRate*(link+packaging).Seconds()
+	p.slowLink = slow && (link > 2*packaging || p.slowLink && link > packaging/4)
 }
 
 // dataBytes returns the number of bytes to package in the volumes of an epoch, excluding zero extents.

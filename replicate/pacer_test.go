@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/stages"
@@ -33,6 +34,28 @@ func TestPacerCatchesUp(t *testing.T) {
 		p.noteDelay(effort{pace: c.lastPace}, c.last, c.waits)
 		if got := p.catchUp(p.choose(c.writes*c.bytes, 0, false), c.writes).pace; got != c.want {
 			t.Errorf("%s: pace %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestPacerNoticesASlowLink(t *testing.T) {
+	p := pacer{least: burstMin}
+	for i, c := range []struct {
+		sent            int64
+		link, packaging time.Duration
+		slow            bool
+	}{
+		{10e6, time.Second, time.Second / 10, false},
+		{10e3, 4 * time.Second, 0, false}, // only latency
+		{10e6, 2 * time.Second, 3 * time.Second, false},
+		{10e6, 4 * time.Second, time.Second, true},
+		{10e6, 2 * time.Second, 3 * time.Second, true},
+		{10e3, 0, time.Second, true},
+		{10e6, time.Second, 5 * time.Second, false},
+	} {
+		p.committed(effort{bytes: c.sent}, c.sent, stages.Times{stages.Link: c.link, stages.Packaging: c.packaging})
+		if got := p.choose(1<<20, 0, false).slowLink; got != c.slow {
+			t.Errorf("epoch %d: slow link %v, want %v", i, got, c.slow)
 		}
 	}
 }

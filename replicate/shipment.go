@@ -148,6 +148,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	group := s.opt.Group
 	s.share.setImportant(s.important(volumes))
 	p.encoder.SetPace(h.effort.pace, h.effort.burstBytes)
+	p.encoder.SetSlowLink(h.effort.slowLink)
 	p.encoder.WriteUpTo(s.format)
 	p.encoder.AllowBulk(h.effort.bulk)
 	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.bulk)

@@ -131,7 +131,7 @@ func (m *matcher) sampleCopy(w *window, a, end int) match {
 		m.anchors.search(w.new[at:min(stop, at+anchorStep)], at, sub)
 		m.anchors.sink = m.index.preload(m.anchors.list)
 		for _, x := range m.anchors.list {
-			if found := m.lookup(w, x, 0, end); found.n >= bulkCopyMin {
+			if found := m.lookup(m.index, w, x, 0, end); found.n >= bulkCopyMin {
 				return found
 			}
 			if m.reads >= bulkSampleRead {

@@ -33,6 +33,7 @@ type Encoder struct {
 
 	frameType  uint8 // the frame type to write
 	bulk       bool  // see AllowBulk
+	slowLink   bool  // see SetSlowLink
 	pieceSize  int64
 	pace       Pace
 	burstBytes int64   // see SetPace
@@ -63,6 +64,9 @@ func (e *Encoder) Encode(ctx context.Context, changes []VolumeChange, put func(p
 	}
 	ep, err := newEpoch(e, changes)
 	if err != nil {
+		return Summary{}, err
+	}
+	if err := ep.indexChangedAreas(ctx); err != nil {
 		return Summary{}, err
 	}
 	if e.pending.openStreams, err = ep.trace(ctx); err != nil {
@@ -107,16 +111,18 @@ func (e *Encoder) Forget() { e.pending = stateUpdate{} }
 func (e *Encoder) insertPending() {
 	if e.index != nil {
 		e.index.learn(e.pending.peaks...)
+		if e.index.recent != nil {
+			e.index.recent.learn(e.pending.recent...)
+		}
 	}
-	e.pending.peaks = nil
+	e.pending.peaks, e.pending.recent = nil, nil
 }
 
 // IndexMemory returns the approximate memory used for indexing earlier content, in bytes.
 func (e *Encoder) IndexMemory() int64 {
 	n := int64(e.inodeLogs.known) * inodeLogEntryBytes
 	if e.index != nil {
-		capacity, _ := e.index.table.size()
-		n += int64(capacity)*entryBytes + int64(len(e.index.slots))*slotMemory
+		n += e.index.memory()
 	}
 	return n
 }
@@ -127,7 +133,7 @@ func (e *Encoder) LimitIndex(bytes int64) { e.indexMax = bytes }
 
 // DropIndex discards the index of earlier content and frees its memory. Scan then starts from the beginning.
 func (e *Encoder) DropIndex() {
-	e.index, e.pending.peaks, e.openStreams = nil, nil, nil
+	e.index, e.pending.peaks, e.pending.recent, e.openStreams = nil, nil, nil, nil
 	e.inodeLogs.keep(nil)
 }
 

@@ -142,7 +142,7 @@ func (m *matcher) known(w *window, a, b int) float32 {
 		m.anchors.search(w.new[at:at+piece], at, m.index.sub)
 		for _, x := range m.anchors.list[:min(len(m.anchors.list), sampleAnchors)] {
 			asked++
-			if m.lookup(w, x, a, b).n > 0 {
+			if m.lookup(m.index, w, x, a, b).n > 0 {
 				found++
 			}
 		}

@@ -197,7 +197,7 @@ func (m *matcher) knows(content []byte) bool {
 		b := min(a+spot, len(content))
 		m.anchors.search(content[a:b], a, m.index.sub)
 		for _, x := range m.anchors.list {
-			if m.lookup(w, x, a, b).n >= min(minSubBlock, b-a) {
+			if m.lookup(m.index, w, x, a, b).n >= min(minSubBlock, b-a) {
 				return true
 			}
 		}

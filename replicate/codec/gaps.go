@@ -1,5 +1,7 @@
 package codec
 
+import "cmp"
+
 // Fixed-length records that have shifted by whole records resemble the records that were there before. Most of each
 // record matches at the same address, and only the few bytes between those matches show that the data came from
 // elsewhere. Each gap is too short to justify an index lookup. The gaps are therefore summed, and the index is queried
@@ -36,13 +38,14 @@ func (m *matcher) matchAcrossGaps(w *window, a, p, b int) int {
 	t := &m.gaps
 	t.sum, t.threshold = 0, min(2*t.threshold, gapThresholdMax)
 	lo, hi := max(a, p-gapSearchBytes/2), min(b, p+gapSearchBytes/2)
-	if hi-lo < m.index.sub {
+	in := cmp.Or(m.recent, m.index)
+	if hi-lo < in.sub {
 		return p
 	}
-	t.anchors.search(w.new[lo:hi], lo, m.index.sub)
+	t.anchors.search(w.new[lo:hi], lo, in.sub)
 	m.work += int64(hi-lo) * workAnchor
 	for _, x := range t.anchors.list[:min(len(t.anchors.list), gapLookupsMax)] {
-		if best := m.lookupNext(w, x, a, b); best.at+best.n > p {
+		if best := m.lookupNext(in, w, x, a, b); best.at+best.n > p {
 			t.threshold = gapThresholdMin
 			return m.accept(best)
 		}

@@ -22,9 +22,10 @@ type index struct {
 	table   *table
 	reached uint64 // the table can store locations below this
 	scanned map[ident.VolumeID]int64
-	added   int64  // number of inserts
-	saved   int64  // the value of added that the index file includes
-	sink    uint32 // unused value that keeps the compiler from removing the loads in insertAll
+	recent  *recentIndex // nil if sub is minSubBlock
+	added   int64        // number of inserts
+	saved   int64        // the value of added that the index file includes
+	sink    uint32       // unused value that keeps the compiler from removing the loads in insertAll
 }
 
 // newIndex returns an empty index of at most limit bytes, for volumes with a total size of volumeBytes.
@@ -43,6 +44,19 @@ func newIndexOf(sub int, limit, volumeBytes int64) *index {
 func (x *index) allow(limit, volumeBytes int64) {
 	x.table.allow(min(limit, 4*entryBytes*(volumeBytes/int64(x.sub))))
 	x.locations.allow(1 << (leastReach + x.table.bitsMax))
+	if x.sub > minSubBlock && x.recent == nil {
+		x.recent = newRecentIndex(limit, volumeBytes)
+	}
+}
+
+// memory returns the approximate size of the index in bytes.
+func (x *index) memory() int64 {
+	capacity, _ := x.table.size()
+	n := int64(capacity)*entryBytes + int64(len(x.slots))*slotMemory
+	if x.recent != nil {
+		n += x.recent.memory()
+	}
+	return n
 }
 
 // fits reports whether the index's sub-block size is still large enough for volumes with a total size of volumeBytes.

@@ -115,6 +115,9 @@ func (j *job) begin() {
 	j.results.reset()
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
+	if j.usesRecent() {
+		j.matcher.recent, j.unpacker.matcher.recent = e.index.recent.index, e.index.recent.index
+	}
 	j.rows.start(j.numbered)
 	j.approx.start(j.numbered)
 	j.applySensitivity()

@@ -2,13 +2,13 @@ package codec
 
 import "github.com/weirstor/weir/replicate/codec/lanes"
 
-// lookup queries the index for anchor x and returns the best match in the chunk [a, b), or a zero match. The match may
+// lookup queries the index in for anchor x and returns the best match in the chunk [a, b), or a zero match. The match may
 // extend backwards as far as a.
-func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
+func (m *matcher) lookup(in *index, w *window, x anchor, a, b int) (best match) {
 	m.work, m.tried = m.work+workLookup, 0
 	var backing [bucketWays]uint32
-	for _, loc := range m.index.table.lookup(x.h, backing[:0]) {
-		if found := m.try(w, x, loc, a, b, best.n); found.n > best.n {
+	for _, loc := range in.table.lookup(x.h, backing[:0]) {
+		if found := m.try(in, w, x, loc, a, b, best.n); found.n > best.n {
 			best = found
 		}
 		if best.n >= goodMatch {
@@ -26,9 +26,9 @@ func (m *matcher) lookup(w *window, x anchor, a, b int) (best match) {
 const overlapMax = 4 * windowBytes
 
 // lookupNext is lookup for the chunk that is being searched. It applies overlapMax.
-func (m *matcher) lookupNext(w *window, x anchor, a, b int) match {
+func (m *matcher) lookupNext(in *index, w *window, x anchor, a, b int) match {
 	covered := min(m.covered(a), x.at)
-	best := m.lookup(w, x, max(a, covered-m.overlapLeft), b)
+	best := m.lookup(in, w, x, max(a, covered-m.overlapLeft), b)
 	if best.n > 0 {
 		m.overlapLeft -= max(0, covered-best.at)
 	}
@@ -56,8 +56,8 @@ const gainLook = 4096
 
 // try verifies one candidate location for anchor x. It reads the sub-block, finds its peak, and extends the match in both
 // directions. It returns the match only if its length exceeds than, and then leaves its cursor in m.spare.
-func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
-	id, off := m.index.address(loc)
+func (m *matcher) try(in *index, w *window, x anchor, loc uint32, a, b, than int) match {
+	id, off := in.address(loc)
 	number, view, ok := m.volumes.source(id)
 	if !ok {
 		return match{}
@@ -67,10 +67,10 @@ func (m *matcher) try(w *window, x anchor, loc uint32, a, b, than int) match {
 	c := m.trial
 	c.setOrigin(origin{number, 0}, view, w.off)
 	old, err := c.ahead(off)
-	if err != nil || len(old) < m.index.sub {
+	if err != nil || len(old) < in.sub {
 		return match{}
 	}
-	h, at := peak(old[:m.index.sub])
+	h, at := peak(old[:in.sub])
 	if h != x.h {
 		return match{}
 	}

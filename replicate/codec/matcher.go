@@ -41,6 +41,7 @@ type matcher struct {
 	level   engine.Search
 	work    int64  // estimated CPU time so far, in picoseconds
 	index   *index // nil: only the same address and recent origins
+	recent  *index // index.recent, or nil if it is not searched
 	volumes sources
 	results *results // shared by matchers of one epoch
 	repeats repeats
@@ -50,6 +51,7 @@ type matcher struct {
 	spare   *cursor // cursor for the best candidate so far
 	out     []match
 	anchors anchors
+	fine    anchors // for recent
 	gaps    gapCounter
 	last    lastChunk
 
@@ -77,7 +79,7 @@ func newMatcher(stream *results) *matcher {
 
 // start resets the matcher for a new job.
 func (m *matcher) start(x *index, volumes sources) {
-	m.index, m.volumes = x, volumes
+	m.index, m.recent, m.volumes = x, nil, volumes
 	m.repeats.reset()
 	m.last, m.gaps.threshold, m.readBudget = lastChunk{}, 0, readBudget{}
 	for _, c := range m.recents {
@@ -102,8 +104,8 @@ func (m *matcher) search(w *window, a, b int) {
 	if near {
 		m.work += int64(b-a) * workNear
 	}
-	searched := m.anchors.work
-	defer func() { m.work += int64(m.anchors.work-searched) * workAnchor }()
+	searched := m.anchors.work + m.fine.work
+	defer func() { m.work += int64(m.anchors.work+m.fine.work-searched) * workAnchor }()
 	for p := a; p+8 <= b; {
 		if k := p / blockSize; k > seen {
 			seen = k
@@ -112,7 +114,7 @@ func (m *matcher) search(w *window, a, b int) {
 			}
 			if best := m.findRepeat(w, p, b); best.n > 0 {
 				p, solid = m.accept(best), best.at+best.n
-				m.anchors.skip(solid)
+				m.skipAnchors(solid)
 				continue
 			}
 		}
@@ -120,14 +122,14 @@ func (m *matcher) search(w *window, a, b int) {
 		if deep {
 			if p-solid < lookupAfter {
 				stop = min(stop, solid+lookupAfter)
-			} else if x := m.anchors.next(w.new, p, b, m.index); x.at > p {
+			} else if x, list, in := m.nextAnchor(w, p, b); x.at > p {
 				stop = min(stop, x.at)
 			} else {
-				best := m.lookupNext(w, x, a, b)
-				m.anchors.take()
+				best := m.lookupNext(in, w, x, a, b)
+				list.take()
 				if best.n > 0 {
 					p, solid = m.accept(best), best.at+best.n
-					m.anchors.skip(solid)
+					m.skipAnchors(solid)
 				}
 				if n := m.readBudget.charge(m.tried, best.n); n > 0 {
 					m.anchors.dropBefore(p + n)
@@ -146,14 +148,31 @@ func (m *matcher) search(w *window, a, b int) {
 		gap := best.at - m.covered(a)
 		if p = m.accept(best); best.n >= solidMatch {
 			solid = p
-			m.anchors.skip(solid)
+			m.skipAnchors(solid)
 			if deep && best.op == opSelf && m.gaps.add(gap) {
 				p = m.matchAcrossGaps(w, a, p, b)
 				solid = max(solid, p)
-				m.anchors.skip(solid)
+				m.skipAnchors(solid)
 			}
 		}
 	}
+}
+
+// nextAnchor returns the first unvisited anchor of either index, with its list and its index.
+func (m *matcher) nextAnchor(w *window, p, b int) (anchor, *anchors, *index) {
+	x := m.anchors.next(w.new, p, b, m.index)
+	if m.recent != nil {
+		if y := m.fine.next(w.new, p, b, m.recent); y.at < x.at {
+			return y, &m.fine, m.recent
+		}
+	}
+	return x, &m.anchors, m.index
+}
+
+// skipAnchors drops the anchors before at, which is the end of a match.
+func (m *matcher) skipAnchors(at int) {
+	m.anchors.skip(at)
+	m.fine.skip(at)
 }
 
 // begin prepares for a chunk of w that begins at a. stream is the position of the window's first byte in the results
@@ -165,6 +184,8 @@ func (m *matcher) begin(w *window, a int, stream int64) {
 		unmatched = m.last.unmatched
 	}
 	m.anchors.start(a, unmatched)
+	m.fine.start(a, unmatched)
+	m.fine.all, m.fine.raw = m.anchors.all, m.anchors.raw
 	m.gaps.start()
 	m.stream = stream
 	for _, c := range m.recents {
@@ -176,7 +197,7 @@ func (m *matcher) begin(w *window, a int, stream int64) {
 
 // end adds the leaf blocks of the chunk [a, b) to the results stream.
 func (m *matcher) end(w *window, a, b int) {
-	m.last = lastChunk{w.volume, w.off + int64(b), m.anchors.unmatched}
+	m.last = lastChunk{w.volume, w.off + int64(b), max(m.anchors.unmatched, m.fine.unmatched)}
 	for k := a / blockSize; k*blockSize < b; k++ {
 		if l := w.blocks[k].after; l != 0 {
 			m.repeats.add(l, m.stream+int64(k*blockSize))

@@ -25,6 +25,9 @@ const pacedMin = 64 << 10
 // that each epoch gets the effort that the whole burst would get as a single epoch.
 func (e *Encoder) SetPace(p Pace, beside int64) { e.pace, e.burstBytes = p, beside }
 
+// SetSlowLink says whether the link is so slow that the strongest compressor keeps up with it. Balanced then uses that compressor.
+func (e *Encoder) SetSlowLink(slow bool) { e.slowLink = slow }
+
 // pace returns the pace for the open frame.
 func (j *job) pace() Pace {
 	if j.sensitivity != Balanced {

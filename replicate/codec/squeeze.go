@@ -53,6 +53,9 @@ func (j *job) chooseCompression() (e [numColumns]engine.Squeeze) {
 				e[i] = engine.Squeeze(smallestAnswer(out[:]))
 			}
 		}
+		if j.enc.slowLink && j.sensitivity == Balanced && e[i] != engine.SqueezeNone {
+			e[i] = engine.SqueezeMost
+		}
 		e[i] = j.pace().squeeze(e[i], len(col))
 		j.deflated += int64(len(col))
 	}

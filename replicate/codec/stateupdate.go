@@ -10,6 +10,7 @@ import (
 // committed.
 type stateUpdate struct {
 	peaks    []peaks
+	recent   []peaks // for index.recent
 	logged   []loggedItem
 	spending []spending
 	hitRates map[ident.VolumeID]*[numPass]hitRates
@@ -28,6 +29,7 @@ type peaks struct {
 // add appends the updates of the next piece.
 func (l *stateUpdate) add(o *stateUpdate) {
 	l.peaks, l.spending = append(l.peaks, o.peaks...), append(l.spending, o.spending...)
+	l.recent = append(l.recent, o.recent...)
 	l.logged = append(l.logged, o.logged[:min(len(o.logged), inodeLogMax-len(l.logged))]...)
 	if l.hitRates == nil {
 		l.hitRates = o.hitRates
@@ -49,12 +51,20 @@ func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 	if x == nil {
 		return
 	}
-	step := x.sub * every
+	j.update.peaks = append(j.update.peaks, peaksOf(v, off, content, x.sub, every))
+	if every == 1 && j.usesRecent() {
+		j.update.recent = append(j.update.recent, peaksOf(v, off, content, minSubBlock, 1))
+	}
+}
+
+// peaksOf fingerprints one in every sub-blocks of content, which lies at off.
+func peaksOf(v ident.VolumeID, off int64, content []byte, sub, every int) peaks {
+	step := sub * every
 	p := peaks{v, off, int64(step), make([]uint64, (len(content)+step-1)/step)}
 	for i := range p.of {
-		p.of[i], _ = peak(content[i*step:][:x.sub])
+		p.of[i], _ = peak(content[i*step:][:sub])
 	}
-	j.update.peaks = append(j.update.peaks, p)
+	return p
 }
 
 // hitRatesOf returns the job's copy of a volume's recent search statistics. A new volume starts with neutral values.
