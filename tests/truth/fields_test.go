@@ -5,6 +5,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // tens is the limit in bytes for the cost of a single metadata change.
@@ -23,6 +25,7 @@ func TestFields(t *testing.T) {
 			t.Fatal(err)
 		}
 		of[kind] = got
+		testenv.Progress(t, "%s is measured", kind)
 		if once := min(got[0].Wire, got[3].Wire); once >= tens {
 			t.Errorf("%s: %d and %d bytes for a chmod, less than %d wanted once", kind, got[0].Wire, got[3].Wire, tens)
 		}

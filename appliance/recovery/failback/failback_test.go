@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // sweep runs a failback once for each effect, or for a sample in the quick tier, and calls disturb before or after that effect.
@@ -27,6 +28,7 @@ func sweep(t *testing.T, disturb func(*sites) (crash bool)) map[string]int {
 			outcomes[s.awaitEnd().Stage]++
 			s.locked(func() { reached = s.effects > at })
 		})
+		testenv.Progress(t, "step %d", at)
 	}
 	t.Log(outcomes)
 	return outcomes

@@ -43,7 +43,9 @@ func explore(t *testing.T, n int, ignoreRule bool) (wrong []error) {
 			continue
 		}
 		m.seal(id)
-		sealed++
+		if sealed++; sealed%100 == 0 {
+			testenv.Progress(t, "%d rounds", sealed)
+		}
 		if err := m.check(began); err != nil {
 			wrong = append(wrong, err)
 		}
