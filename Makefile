@@ -17,7 +17,7 @@ HOST_ROUNDS   ?= 100
 RESTARTS      ?= 50
 SOAK_ROUNDS   ?= 1000
 # Duration of each case of `make bench`, in seconds.
-BENCH_SECONDS ?= 10
+BENCH_SECONDS ?= 20
 
 # Where the image is built.
 IMAGE         ?= build/image
@@ -86,9 +86,10 @@ test-vm: build packages image ## test dm-multipath, power failures, the applianc
 		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
 
-bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the wire
+bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the link; needs root
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
-		cells writes neighbours sustained cutover start first-sync wire
+		link cells pgbench cutover idle-vm idle-packs
+	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -image-mib 512 -cell ratios -out docs/benchmarks.md first-sync
 
 model: build ## retrain the built-in model, and evaluate it; needs root
 	$(GO) run ./tests/record build/writes
@@ -98,7 +99,7 @@ learned: ## regenerate the initial compression model for short packs; the output
 	$(GO) run ./tests/learned
 
 truth: build ## check the five change classes against workloads whose changes are known; needs root
-	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -out docs/benchmarks.md truth
+	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench truth
 
 wire: build ## only count the bytes on the wire, step by step
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench wire

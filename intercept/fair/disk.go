@@ -30,7 +30,7 @@ const (
 	// pauseRatio is the ratio of a group's pause to the time for which it delayed a small sync of a group with the same
 	// weight. A ratio of 1 would be fair for the disk alone, but the synced data is also packaged and stored, using
 	// CPUs and perhaps a disk that the other groups need. With this value, flushes keep about half their rate next to a
-	// group that writes at full speed (docs/benchmarks.md).
+	// group that writes at full speed (tests/bench, job neighbours).
 	pauseRatio = 12
 	pauseMax   = 400 * time.Millisecond
 )

@@ -29,7 +29,11 @@ var cells = []cell{
 	{"randwrite 4k qd32, fsync every 32", []string{"--rw=randwrite", "--bs=4k", "--iodepth=32", "--fsync=32"}},
 }
 
-// measureCells runs the cells on all servers and returns the table. Weir runs with replication.
+// tableCells are the cells of the job "cells".
+var tableCells = []cell{cells[0], cells[1], cells[6], cells[2]}
+
+// measureCells runs tableCells on all servers and returns the table. Weir runs with replication. If its writes are stable, the other
+// servers sync each write too.
 func measureCells(ctx context.Context, o options) (table string, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
@@ -42,7 +46,7 @@ func measureCells(ctx context.Context, o options) (table string, err error) {
 	}
 	defer func() { err = errors.Join(err, stopServers(servers)) }()
 	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d cells`, %s\n\n", o.seconds, o.rounds, machine())
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d -writes %s cells`, %s\n\n", o.seconds, o.rounds, o.writes, machine())
 	peers := []string{"nbdkit file", "qemu-nbd"}
 	head := append([]string{"requests/s"}, names(servers)...)
 	for _, p := range peers {
@@ -50,7 +54,7 @@ func measureCells(ctx context.Context, o options) (table string, err error) {
 	}
 	row(&b, head)
 	b.WriteString("|---" + strings.Repeat("|---:", len(head)-1) + "|\n")
-	for _, c := range cells {
+	for _, c := range tableCells {
 		if !strings.Contains(c.name, o.cells) {
 			continue
 		}
@@ -67,6 +71,7 @@ func measureCells(ctx context.Context, o options) (table string, err error) {
 		}
 		row(&b, line)
 	}
+	fmt.Print(b.String())
 	return b.String(), nil
 }
 
@@ -99,7 +104,7 @@ func ratio(rates [][]float64, servers []*server, name string) string {
 	for round := range rates[ours] {
 		all = append(all, rates[ours][round]/rates[other][round])
 	}
-	return fmt.Sprintf("%.2f", median(all))
+	return spread("%.2f", all)
 }
 
 func median(v []float64) float64 {

@@ -104,7 +104,7 @@ func medianRatio(ours, theirs []figure) string {
 	for i := range theirs {
 		v = append(v, ours[i].rate/theirs[i].rate)
 	}
-	return fmt.Sprintf("%.2f", median(v))
+	return spread("%.2f", v)
 }
 
 // stopAll stops the servers and joins their errors.

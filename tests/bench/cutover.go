@@ -28,11 +28,10 @@ type cutoverCase struct {
 var (
 	steady       = cell{"steady", []string{"--rw=randwrite", "--bs=4k", "--iodepth=4", "--rate_iops=2000"}}
 	cutoverCases = []cutoverCase{
-		{"disk that follows, 2,000 random writes of 4 KiB a second", false, steady},
-		{"disk that follows, random writes of 4 KiB as fast as they go", false, cells[1]},
+		{"standby disk, 2,000 random writes of 4 KiB a second", false, steady},
+		{"standby disk, random writes of 4 KiB as fast as they go", false, cells[1]},
 		{"instant, 2,000 random writes of 4 KiB a second", true, steady},
 	}
-	cutoverSteps = []string{"drain", "hold", "commit", "verify", "fence", "promote", "serve", "start"}
 )
 
 // measureCutover cuts groups over under load. It prints how long writes were paused, in total and by step, next to Weir's
@@ -40,8 +39,8 @@ var (
 func measureCutover(ctx context.Context, o options) (string, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d cutover`, %s\n\n", o.rounds, machine())
-	row(&b, append([]string{"median, ms", "writes waited", "estimated before"}, cutoverSteps...))
-	b.WriteString("|---|---:|---:" + strings.Repeat("|---:", len(cutoverSteps)) + "|\n")
+	row(&b, []string{"cutover", "writes waited, ms", "catching up before that, ms"})
+	b.WriteString("|---|---:|---:|\n")
 	for _, c := range cutoverCases {
 		if !strings.Contains(c.name, o.cells) {
 			continue
@@ -59,16 +58,8 @@ func measureCutover(ctx context.Context, o options) (string, error) {
 				steps[s.Step] = append(steps[s.Step], 1000*s.Seconds)
 			}
 		}
-		line := []string{c.name, fmt.Sprintf("%.0f", median(waited)), strings.Join(before, "; ")}
-		for _, s := range cutoverSteps {
-			text := "–"
-			if len(steps[s]) > 0 {
-				text = fmt.Sprintf("%.0f", median(steps[s]))
-			}
-			line = append(line, text)
-		}
-		row(&b, line)
-		fmt.Fprintln(os.Stderr, strings.Join(line, " | ")) // show progress, because each case takes minutes
+		row(&b, []string{c.name, spread("%.0f", waited), spread("%.0f", steps["drain"])})
+		fmt.Printf("%s: estimated %s; steps in ms: %.0f\n", c.name, strings.Join(before, "; "), steps)
 	}
 	fmt.Print(b.String())
 	return b.String(), nil

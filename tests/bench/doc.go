@@ -35,8 +35,10 @@
 //	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
-//	local-copy  the bytes sent and kept for a VM without a local copy, against one with it (needs root)
+//	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
 //	idle-vm     the processor time and the writes of an idle VM (needs root)
+//	idle-packs  the processor time of an idle node with many packs, against one with none
+//	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
 package main

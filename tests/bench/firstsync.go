@@ -56,10 +56,23 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 		return "", err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench -image-mib %d first-sync`, %s\n\n", o.imageMiB, machine())
-	row(&b, []string{"content", "by", "MB/s", "MB sent", "MB to files", "MB at the device", "processor s, gateway + node", "MiB at most", "stolen"})
-	b.WriteString("|---|---|---:|---:|---:|---:|---:|---:|---:|\n")
+	var rounds []map[syncCell]transfer
+	fmt.Println("content | by | MB/s | MB sent | MB to files | MB at the device | processor s, gateway + node | MiB at most | stolen")
+	for range o.rounds {
+		measured, err := firstSyncRound(ctx, o, dir)
+		if err != nil {
+			return "", err
+		}
+		rounds = append(rounds, measured)
+	}
+	table = fmt.Sprintf("`go run ./tests/bench -image-mib %d -rounds %d -writes %s -cell %q first-sync`, %s\n\n%s",
+		o.imageMiB, o.rounds, o.writes, o.cells, machine(), ratioTable(rounds, o.imageMiB<<20))
+	fmt.Print(table)
+	return table, nil
+}
+
+// firstSyncRound copies each image once with each selected carrier, and prints the figures.
+func firstSyncRound(ctx context.Context, o options, dir string) (map[syncCell]transfer, error) {
 	measured := map[syncCell]transfer{}
 	for _, kind := range imageKinds {
 		for _, c := range carriers(o) {
@@ -69,27 +82,25 @@ func measureFirstSync(ctx context.Context, o options) (table string, err error) 
 			}
 			image, err := kind.in(ctx, o, dir)
 			if err != nil {
-				return "", err
+				return nil, err
 			}
 			if _, err := harness.Run(ctx, "cksum", image); err != nil { // every carrier finds the image in the page cache
-				return "", err
+				return nil, err
 			}
 			t, err := c.measure(ctx, filepath.Join(dir, "run"), image)
 			if err != nil {
-				return "", fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
+				return nil, fmt.Errorf("%s, %s: %w", kind.name, c.name, err)
 			}
 			measured[cell] = t
 			var cpu []string
 			for _, used := range t.cpu {
 				cpu = append(cpu, fmt.Sprintf("%.1f", used.Seconds()))
 			}
-			cells := []string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
-				megabytes(t.sent), megabytes(t.stored), megabytes(t.device), strings.Join(cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}
-			row(&b, cells)
-			fmt.Println(strings.Join(cells, " | "))
+			fmt.Println(strings.Join([]string{kind.name, c.name, fmt.Sprintf("%.0f", float64(o.imageMiB<<20)/1e6/t.took.Seconds()),
+				megabytes(t.sent), megabytes(t.stored), megabytes(t.device), strings.Join(cpu, " + "), strings.Join(t.memory, " + "), fmt.Sprintf("%.0f %%", 100*t.stolen)}, " | "))
 		}
 	}
-	return b.String() + ratioTable(measured, o.imageMiB<<20), nil
+	return measured, nil
 }
 
 // megabytes formats n bytes as MB, or returns "" if n is 0.
@@ -152,7 +163,7 @@ func (f firstSync) run(ctx context.Context, dir, image string) (t transfer, err 
 		return t, err
 	}
 	defer func() { err = errors.Join(err, node.Kill()) }()
-	gateway, err := start("gateway", append([]string{"gateway", "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--writes", "cached", "--volume", "first:1M"}, f.flags...)...)
+	gateway, err := start("gateway", append([]string{"gateway", "--providers", addr, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--writes", f.writes, "--volume", "first:1M"}, f.flags...)...)
 	if err != nil {
 		return t, err
 	}

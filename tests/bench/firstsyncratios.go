@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -23,15 +22,15 @@ type syncRatio struct {
 }
 
 var syncRatios = []syncRatio{
-	{"programs: rate ÷ `zstd -3 -T0`", "programs", byWeir, byZstd, transfer.rate},
-	{"programs: processor time ÷ `zstd -3`", "programs", byWeir, byZstd, transfer.processor},
-	{"programs at 1 Gbit/s: rate ÷ `nbdcopy` to nbdkit", "programs", byWeirAtGbit, byNbdcopyGbit, transfer.rate},
-	{"random data at 1 Gbit/s: rate ÷ `nbdcopy` to nbdkit", "random", byWeirAtGbit, byNbdcopyGbit, transfer.rate},
-	{"random data: bytes written to the device per byte", "random", byWeir, "", transfer.atDevice},
-	{"random data, adopted: bytes written to the device per byte", "random", byAdoption, "", transfer.atDevice},
+	{"rate ÷ `zstd -3 -T0`", "programs", byWeir, byZstd, transfer.rate},
+	{"processor time of gateway and node ÷ `zstd -3`", "programs", byWeir, byZstd, transfer.processor},
+	{"bytes sent ÷ `zstd -3`", "programs", byWeir, byZstd, transfer.onLink},
+	{"bytes written to the device ÷ the image", "programs", byWeir, "", transfer.atDevice},
+	{"at 1 Gbit/s: rate ÷ `nbdcopy` to nbdkit", "programs", byWeirAtGbit, byNbdcopyGbit, transfer.rate},
 }
 
 func (t transfer) rate() float64     { return 1 / t.took.Seconds() }
+func (t transfer) onLink() float64   { return float64(t.sent) }
 func (t transfer) atDevice() float64 { return float64(t.device) }
 
 func (t transfer) processor() (seconds float64) {
@@ -53,20 +52,27 @@ func (c syncCell) selected(cells string) bool {
 }
 
 // ratioTable returns a table of the ratios whose rows were measured.
-func ratioTable(measured map[syncCell]transfer, imageBytes int64) string {
+func ratioTable(rounds []map[syncCell]transfer, imageBytes int64) string {
 	var b strings.Builder
+	b.WriteString("| first sync of programs | result |\n|---|---:|\n")
+	if weir := (syncCell{"programs", byWeir}); rounds[0][weir].took > 0 {
+		row(&b, []string{"MB/s", spread("%.0f", each(rounds, func(m map[syncCell]transfer) float64 { return float64(imageBytes) / 1e6 * m[weir].rate() }))})
+	}
 	for _, r := range syncRatios {
-		t, ok := measured[syncCell{r.content, r.by}]
-		reference, known := measured[syncCell{r.content, r.reference}]
-		if r.reference == "" {
-			reference, known = transfer{device: imageBytes}, true
+		var ratios []float64
+		for _, measured := range rounds {
+			t, ok := measured[syncCell{r.content, r.by}]
+			reference, known := measured[syncCell{r.content, r.reference}]
+			if r.reference == "" {
+				reference, known = transfer{device: imageBytes}, true
+			}
+			if ok && known && r.of(t) > 0 {
+				ratios = append(ratios, r.of(t)/r.of(reference))
+			}
 		}
-		if ok && known && r.of(t) > 0 {
-			row(&b, []string{r.name, fmt.Sprintf("%.2f", r.of(t)/r.of(reference))})
+		if len(ratios) > 0 {
+			row(&b, []string{r.name, spread("%.2f", ratios)})
 		}
 	}
-	if b.Len() == 0 {
-		return ""
-	}
-	return "\n| measure | ratio |\n|---|---:|\n" + b.String()
+	return b.String()
 }

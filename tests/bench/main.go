@@ -22,7 +22,7 @@ type options struct {
 	cells   string // substring of the cells to run
 	out     string
 	binary  string
-	writes  string // write mode for the jobs "sustained" and "pgbench"
+	writes  string // write mode of Weir, for the jobs that have a choice
 
 	scale int // pgbench's scale factor
 
@@ -36,7 +36,7 @@ type options struct {
 func main() {
 	o := options{export: exportBytes}
 	flag.IntVar(&o.seconds, "seconds", 10, "duration of each benchmark case in seconds, per server and round")
-	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds; the median of their ratios is printed")
+	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the median and the range of their results are printed")
 	flag.StringVar(&o.cells, "cell", "", "run only the benchmark cases whose name contains this text")
 	flag.StringVar(&o.out, "out", "", "write the tables into this file too")
 	flag.IntVar(&o.scale, "scale", 50, "scale factor of the job pgbench; each unit is 15 MB of tables")
@@ -44,7 +44,7 @@ func main() {
 	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync, and of the volume of scattered-load")
 	flag.StringVar(&o.images, "images", "", "directory in which the images of first-sync are kept for the next run")
 	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync and scattered-load measure their resource use")
-	flag.StringVar(&o.writes, "writes", "stable", "write mode of the jobs sustained and pgbench: stable or cached")
+	flag.StringVar(&o.writes, "writes", "stable", "write mode of the jobs cells, first-sync, sustained and pgbench: stable or cached")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -60,7 +60,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, night, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, local-copy, idle-vm")
+		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -100,8 +100,6 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureISCSIAlone(ctx, o)
 		case "start":
 			table, err = measureStart(ctx, o)
-		case "night":
-			table, err = measureNight(ctx, o)
 		case "groups":
 			table, err = measureGroups(ctx, o)
 		case "memory":
@@ -128,10 +126,14 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = inNetwork(ctx, o, job, measurePair)
 		case "pair-resync":
 			table, err = inNetwork(ctx, o, job, measurePairResync)
-		case "local-copy":
-			table, err = measureLocalCopy(ctx, o)
+		case "link":
+			table, err = measureLink(ctx, o)
 		case "idle-vm":
 			table, err = measureIdleVM(ctx, o)
+		case "idle-packs":
+			table, err = measureIdlePacks(ctx, o)
+		case "fleet":
+			table, err = measureFleet(ctx, o)
 		case "truth":
 			table, err = measureTruth(ctx)
 		default:

@@ -24,26 +24,60 @@ const (
 	lagPeriods    = 10       // rows of the table of the lag
 )
 
+// pgbenchRun holds the transactions per second of one round, and the samples of Weir's status.
+type pgbenchRun struct {
+	ours, theirs float64
+	samples      []sample
+}
+
 // measurePgbench runs PostgreSQL on a file system on nbdkit, and then on a volume of Weir with a standby disk. pgbench runs as fast as
 // it can for -seconds. The job needs root.
-func measurePgbench(ctx context.Context, o options) (table string, err error) {
+func measurePgbench(ctx context.Context, o options) (string, error) {
 	o.export = int64(o.scale)*pgScaleBytes + pgLogBytes
-	theirs, err := pgbenchOnPeer(ctx, o)
-	if err != nil {
-		return "", err
+	var runs []pgbenchRun
+	for range o.rounds {
+		theirs, err := pgbenchOnPeer(ctx, o)
+		if err != nil {
+			return "", err
+		}
+		ours, samples, err := pgbenchOnWeir(ctx, o)
+		if err != nil {
+			return "", err
+		}
+		runs = append(runs, pgbenchRun{meanRate(ours[:min(len(ours), len(theirs))]), meanRate(theirs), samples})
+		fmt.Print(lagTable(samples))
 	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.rounds, o.scale, o.writes, machine())
+	row(&b, []string{"measure", "result"})
+	b.WriteString("|---|---:|\n")
+	line := func(name, format string, figure func(pgbenchRun) float64) {
+		row(&b, []string{name, spread(format, each(runs, figure))})
+	}
+	line(fmt.Sprintf("transactions a second, %d clients", pgClients), "%.0f", func(r pgbenchRun) float64 { return r.ours })
+	line("÷ "+peerFor(o.writes), "%.2f", func(r pgbenchRun) float64 { return r.ours / r.theirs })
+	line("highest lag at the provider, s", "%.1f", func(r pgbenchRun) float64 {
+		return slices.Max(each(r.samples, func(s sample) float64 { return s.group.LagSeconds }))
+	})
+	line("highest lag at the standby disk, at most, s", "%.1f", func(r pgbenchRun) float64 {
+		return slices.Max(each(r.samples, func(s sample) float64 { return diskLag(r.samples, s) }))
+	})
+	fmt.Print(b.String())
+	return b.String(), nil
+}
+
+// pgbenchOnWeir returns the transactions of each second, and the samples of the status.
+func pgbenchOnWeir(ctx context.Context, o options) (tps []float64, list []sample, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
-		return "", err
+		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", o.writes, "--disk=v:raw:"+filepath.Join(dir, "standby.raw"))
 	if err != nil {
-		return "", err
+		return nil, nil, err
 	}
 	defer func() { err = errors.Join(err, d.Kill()) }()
-	var tps []float64
-	var list []sample
 	err = withPostgres(ctx, o, uriOf(d), func(db postgres) (err error) {
 		if err := waitFor(ctx, d)(); err != nil {
 			return err
@@ -54,19 +88,7 @@ func measurePgbench(ctx context.Context, o options) (table string, err error) {
 		})
 		return err
 	})
-	if err != nil {
-		return "", err
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.scale, o.writes, machine())
-	row(&b, []string{fmt.Sprintf("transactions a second, %d clients", pgClients), "weir", peerFor(o.writes), "ratio"})
-	b.WriteString("|---|---:|---:|---:|\n")
-	first, peerRate := meanRate(tps[:min(len(tps), len(theirs))]), meanRate(theirs)
-	row(&b, []string{fmt.Sprintf("first %d s", min(o.seconds, pgComparedMax)), fmt.Sprintf("%.0f", first), fmt.Sprintf("%.0f", peerRate), fmt.Sprintf("%.2f", first/peerRate)})
-	row(&b, []string{"whole run", fmt.Sprintf("%.0f", meanRate(tps)), "–", "–"})
-	b.WriteString("\n" + lagTable(list))
-	fmt.Print(b.String())
-	return b.String(), nil
+	return tps, list, err
 }
 
 // pgbenchOnPeer returns the transactions per second on nbdkit.

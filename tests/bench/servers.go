@@ -50,13 +50,17 @@ func startServers(ctx context.Context, o options, dir string) (all []*server, er
 			return all, err
 		}
 	}
+	plugin, cache := []string{"file", file}, "--cache=writeback"
+	if o.writes == "stable" {
+		plugin, cache = []string{"--filter=fua", "file", file, "fuamode=force"}, "--cache=writethrough"
+	}
 	for _, s := range []struct {
 		name string
 		args func(port string) []string
 	}{
-		{"nbdkit file", func(port string) []string { return nbdkit(port, "file", file) }},
+		{"nbdkit file", func(port string) []string { return nbdkit(port, plugin...) }},
 		{"qemu-nbd", func(port string) []string {
-			return []string{"qemu-nbd", "--persistent", "--shared=0", "--format=raw", "--bind=127.0.0.1", "--port=" + port, raw}
+			return []string{"qemu-nbd", "--persistent", "--shared=0", "--format=raw", cache, "--bind=127.0.0.1", "--port=" + port, raw}
 		}},
 	} {
 		started, err := startForeign(ctx, s.name, s.args)
@@ -109,7 +113,7 @@ func startForeign(ctx context.Context, name string, args func(port string) []str
 
 // startWeir starts `weir up` with a standby disk, as in normal use.
 func startWeir(ctx context.Context, o options, dir string) (*server, error) {
-	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--disk", "v:raw:"+filepath.Join(dir, "weir.raw"))
+	d, err := weirUp(ctx, o, filepath.Join(dir, "weir"), "--writes", o.writes, "--disk", "v:raw:"+filepath.Join(dir, "weir.raw"))
 	if err != nil {
 		return nil, err
 	}

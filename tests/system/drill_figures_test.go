@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-var recoveryFigures = flag.String("recovery-figures", "", "run TestRecoveryFigures with `small` or large disks, which logs figures of docs/benchmarks.md")
+var recoveryFigures = flag.String("recovery-figures", "", "run TestRecoveryFigures with `small` or large disks, which logs the times of drills and failovers")
 
 // TestRecoveryFigures logs Weir's own share of a drill and of a failover to an earlier point, and what the drill reads.
 //

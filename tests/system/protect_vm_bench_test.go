@@ -20,7 +20,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// The benchmarks of this file produce figures of docs/benchmarks.md. Each also checks the copy that it has measured.
+// The benchmarks of this file measure the costs of protecting a VM. Each also checks the copy that it has measured.
 
 // medianOf sorts values, and returns their median.
 func medianOf(values []float64) float64 {

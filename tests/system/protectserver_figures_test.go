@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-var serverFigures = flag.Bool("server-figures", false, "run TestProtectedServerFigures, which logs figures of docs/benchmarks.md")
+var serverFigures = flag.Bool("server-figures", false, "run TestProtectedServerFigures, which logs the costs of protecting a server")
 
 const serverImageBytes = 128 << 20
 

@@ -5,4 +5,6 @@
 // night.sh is a second workload, with archives, rotated logs, table rewrites and updates of Debian packages. It guards
 // against tuning the packaging for a single workload. It downloads the packages with apt, so their versions change over
 // time, and it leaves out a package of which apt offers only one version.
+//
+// steady.sh updates two databases in rounds, and newfiles.sh adds files whose content the volume has not seen.
 package wire

@@ -36,6 +36,9 @@ func Night(root, dir string) (*Workload, error) { return open(root, dir, "night.
 // Steady is like New for rounds of updates to two databases.
 func Steady(root, dir string) (*Workload, error) { return open(root, dir, "steady.sh") }
 
+// NewFiles is like New for downloads, installations and imports, whose content is new to the volume.
+func NewFiles(root, dir string) (*Workload, error) { return open(root, dir, "newfiles.sh") }
+
 func open(root, dir, name string) (*Workload, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Usage: rates.sh NEW_WEIR OLD_WEIR IMAGE [ROUNDS]
 #
-# Runs the two builds in turn, each as `weir up` with a standby disk, and prints the median of the new build's rate divided by the old
+# Runs the two builds in turn, each as `weir up` with its defaults and a standby disk, and prints the median of the new build's rate divided by the old
 # one's. It uses its own network namespace, and needs root, nbdcopy and fio.
 set -euo pipefail
 [ -n "${WEIR_OWN_NETWORK:-}" ] || WEIR_OWN_NETWORK=1 exec unshare --net "$0" "$@"
@@ -15,7 +15,7 @@ trap '[ -z "$pid" ] || kill -9 $pid; rm -rf "$dir"' EXIT
 w() { "$weir" --data "$dir/run/data" "$@"; }
 random() { fio --name=x --ioengine=nbd --bs=4k --iodepth=32 "$@"; }
 first_sync() { nbdcopy --flush "$image" $uri/v && w wait v; }
-scattered_changes() { random --uri=$uri/v --rw=randwrite --io_size=16m --refill_buffers --end_fsync=1 && w wait v; }
+scattered_changes() { random --uri=$uri/v --rw=randwrite --bs=8k --io_size=128m --refill_buffers --buffer_compress_percentage=50 && w wait v; }
 sequential_reads() { for _ in 1 2 3; do nbdcopy $uri/v@recent null:; done; }
 random_reads() { random --uri=$uri/v@recent --rw=randread --io_size=128m; }
 
@@ -30,7 +30,7 @@ for round in $(seq "${4:-5}"); do
 	for build in $((1 + round % 2)) $((2 - round % 2)); do
 		weir=${!build}
 		mkdir "$dir/run"
-		"$weir" up --data "$dir/run/data" --nbd 127.0.0.1:10809 --iscsi off --admin 127.0.0.1:8480 --writes cached \
+		"$weir" up --data "$dir/run/data" --nbd 127.0.0.1:10809 --iscsi off --admin 127.0.0.1:8480 \
 			--volume "v:$(stat -c %s "$image")" --disk "v:raw:$dir/run/standby.img" >"$dir/log" 2>&1 &
 		pid=$!
 		until w wait v >/dev/null 2>&1; do
