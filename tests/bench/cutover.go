@@ -59,7 +59,7 @@ func measureCutover(ctx context.Context, o options) (string, error) {
 			}
 		}
 		row(&b, []string{c.name, spread("%.0f", waited), spread("%.0f", steps["drain"])})
-		fmt.Printf("%s: estimated %s; steps in ms: %.0f\n", c.name, strings.Join(before, "; "), steps)
+		fmt.Printf("%s: estimated %s; steps in ms: %v\n", c.name, strings.Join(before, "; "), steps)
 	}
 	fmt.Print(b.String())
 	return b.String(), nil
