@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -41,6 +42,8 @@ func (f *fake) Status() api.Status {
 func (f *fake) change(to func(st *api.Status)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	// A background reader may still hold the slices of an earlier status.
+	f.status.Volumes, f.status.Groups = slices.Clone(f.status.Volumes), slices.Clone(f.status.Groups)
 	to(&f.status)
 }
 
