@@ -2,7 +2,7 @@ package codec
 
 import "github.com/weirstor/weir/replicate/codec/lanes"
 
-// lookup queries the index in for anchor x and returns the best match in the chunk [a, b), or a zero match. The match may
+// lookup searches the given index for anchor x, and returns the best match in the chunk [a, b), or a zero match. The match may
 // extend backwards as far as a.
 func (m *matcher) lookup(in *index, w *window, x anchor, a, b int) (best match) {
 	m.work, m.tried = m.work+workLookup, 0

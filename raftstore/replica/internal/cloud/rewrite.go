@@ -94,7 +94,7 @@ const (
 	searchLimit = 1 << 15 // references that one search returns
 )
 
-// rewriteReferenced moves those blocks out of the queued objects that the catalogues of these objects do not name. That needs a
+// rewriteReferenced empties the queued objects of the blocks that their own catalogues do not name. Finding those blocks needs a
 // search of the group's entries, so it handles all such objects of a group together.
 func (u *Uploader) rewriteReferenced(ctx context.Context) error {
 	for id, objects := range u.referenced {
