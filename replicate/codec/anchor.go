@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"bytes"
 	"math"
 	"math/bits"
 
@@ -228,10 +229,17 @@ func (x *anchors) largest(from, to int, most uint32) (at int, v uint32) {
 	return at, v
 }
 
-// add appends the anchor at i, unless its content is zeroes or it overlaps a previous anchor with the same fingerprint.
+// anchorNonZero is the least number of non-zero bytes in an anchor that is looked up. An anchor with fewer occurs by chance at the edge of
+// unrelated runs of zeroes. Each such candidate costs a read, and a match would only copy zeroes.
+const anchorNonZero = 4
+
+// add appends the anchor at i, unless its content is mostly zeroes or it overlaps a previous anchor with the same fingerprint.
 func (x *anchors) add(content []byte, lo, i int) {
+	if anchorBytes-bytes.Count(content[i:i+anchorBytes], []byte{0}) < anchorNonZero {
+		return
+	}
 	h := fingerprint(content[i:])
-	if n := len(x.list); h != 0 && (n == 0 || x.list[n-1].h != h || lo+i-x.list[n-1].at >= anchorBytes) {
+	if n := len(x.list); n == 0 || x.list[n-1].h != h || lo+i-x.list[n-1].at >= anchorBytes {
 		x.list = append(x.list, anchor{lo + i, h})
 	}
 }

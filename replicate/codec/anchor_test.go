@@ -2,8 +2,10 @@
 package codec
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/weirstor/weir/replicate/codec/lanes"
@@ -24,7 +26,8 @@ func maxima(content []byte, lo, sub int) (list []anchor) {
 			}
 		}
 		n, h := len(list), fingerprint(content[at:])
-		if h != 0 && (n == 0 || list[n-1].h != h || lo+at-list[n-1].at >= anchorBytes) {
+		nonZero := len(bytes.ReplaceAll(content[at:][:anchorBytes], []byte{0}, nil))
+		if nonZero >= anchorNonZero && (n == 0 || list[n-1].h != h || lo+at-list[n-1].at >= anchorBytes) {
 			list = append(list, anchor{lo + at, h})
 		}
 	}
@@ -57,5 +60,29 @@ func TestAnchorsAreMaxima(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// TestZeroPaddingIsNotLookedUp writes random records with zero padding, beside other such records. They share nothing but the padding.
+func TestZeroPaddingIsNotLookedUp(t *testing.T) {
+	const known, fresh, record = 8 << 20, 1 << 20, 512
+	now, random := make([]byte, known+fresh), rand.NewChaCha8([32]byte{})
+	for r := range slices.Chunk(now, record) {
+		_, _ = random.Read(r[:record/2]) // never fails
+	}
+	old := append(bytes.Clone(now[:known]), make([]byte, fresh)...)
+	var reads atomic.Int64
+	changes := []VolumeChange{{Volume: volumeID(1), Size: known + fresh, Old: countedReads{old, known, &reads}, New: memView(now)}}
+	for off := int64(known); off < known+fresh; off += 4 * blockSize {
+		changes[0].Extents = append(changes[0].Extents, Extent{Off: off, Len: 2 * blockSize})
+	}
+	e := NewEncoder(Options{Sensitivity: Thorough})
+	if err := e.Warm(t.Context(), changes, known); err != nil {
+		t.Fatal(err)
+	}
+	reads.Store(0)
+	encodeAll(t, e, changes)
+	if n := reads.Load(); n > 5 {
+		t.Errorf("%d reads of unrelated content", n)
 	}
 }
