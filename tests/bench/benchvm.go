@@ -18,6 +18,9 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
+// rareComparison is a period for --compare-every that keeps the rotating comparison out of a measurement.
+const rareComparison = "8000h"
+
 // vmBench holds the VMs, daemons and file systems of one measurement.
 type vmBench struct {
 	options

@@ -21,7 +21,7 @@ type twoSites struct{ node, gateway *harness.Daemon }
 
 // withTwoSites starts a node and a gateway with the given additional flags, calls use, and cleans up.
 func withTwoSites(ctx context.Context, o options, node, gateway []string, use func(*twoSites) error) (err error) {
-	dir, err := os.MkdirTemp("", "weir-bench-")
+	dir, err := os.MkdirTemp(o.tempDir, "weir-bench-")
 	if err != nil {
 		return err
 	}

@@ -13,62 +13,86 @@ import (
 )
 
 const (
-	idleVMs    = 4
-	idleWindow = 2 * time.Minute // four rounds
+	idleVMs    = 8
+	idleWindow = time.Minute // two rounds
 )
 
-// measureIdleVM measures what idle VMs with standby disks add to the cost of a daemon that is gateway and node. Its data is on a file system of
-// its own, so that the written bytes include the journal. With WEIR_BINARY, it also measures an earlier release.
-func measureIdleVM(ctx context.Context, o options) (table string, err error) {
-	err = withVMBench(o, func(b *vmBench) error {
-		if err := cmp.Or(b.mount(ctx, b.path("data.img"), "4G"), os.Mkdir(b.path("mnt/standby"), 0o700)); err != nil {
+// measureIdleVM measures what idle VMs with standby disks add to the costs of their host and of a node. The daemons' data is on a file
+// system of its own, so that the written bytes include the journal. With WEIR_BINARY, it also measures an earlier release.
+func measureIdleVM(ctx context.Context, o options) (string, error) {
+	var added []idleCost
+	err := withVMBench(o, func(b *vmBench) error {
+		if err := cmp.Or(b.mount(ctx, b.path("data.img"), "8G"), os.Mkdir(b.path("mnt/standby"), 0o700)); err != nil {
 			return err
 		}
-		d, err := b.up(ctx, "mnt/data")
-		if err != nil {
+		o.tempDir = b.path("mnt")
+		return withTwoSites(ctx, o, nil, nil, func(s *twoSites) (err error) {
+			added, err = b.idleVMCosts(ctx, s)
 			return err
-		}
-		pids := []int{d.PID()}
-		base, err := b.dailyCost(ctx, pids)
-		for i := 0; i < idleVMs && err == nil; i++ {
-			var pid int
-			if pid, err = b.startVM(ctx, fmt.Sprint("vm", i), "64M"); err == nil {
-				pids, err = append(pids, pid), b.protect(ctx, d, fmt.Sprint("vm", i), "--standby", b.path("mnt/standby"))
-			}
-		}
-		if err != nil {
-			return err
-		}
-		cost, err := b.dailyCost(ctx, pids)
-		table = fmt.Sprintf("An idle VM adds %.0f processor seconds and %.2f GB of writes a day (`go run ./tests/bench idle-vm`, %s).\n",
-			(cost.seconds-base.seconds)/idleVMs, (cost.bytes-base.bytes)/idleVMs/1e9, strings.TrimSuffix(machine(), "."))
-		fmt.Print(table)
-		return err
+		})
 	})
-	return table, err
+	if err != nil {
+		return "", err
+	}
+	table := fmt.Sprintf("A day of an idle VM adds %s processor seconds at its host, %s at the node, and %s GB of writes at both sites\n(`go run ./tests/bench -rounds %d idle-vm`, %s).\n",
+		spread("%.0f", each(added, func(c idleCost) float64 { return c.host })), spread("%.0f", each(added, func(c idleCost) float64 { return c.node })),
+		spread("%.2f", each(added, func(c idleCost) float64 { return c.bytes / 1e9 })), o.rounds, strings.TrimSuffix(machine(), "."))
+	fmt.Print(table)
+	return table, nil
 }
 
-type idleCost struct{ seconds, bytes float64 }
-
-// dailyCost extrapolates the processor time of the processes and their children, and the bytes written, from idleWindow to a day.
-func (b *vmBench) dailyCost(ctx context.Context, pids []int) (c idleCost, err error) {
-	add := func(weight float64) error {
-		for _, pid := range pids {
-			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-			if err != nil {
-				return err
-			}
-			_, rest, _ := strings.Cut(string(stat), ") ")
-			for _, field := range strings.Fields(rest)[11:15] { // utime, stime, cutime and cstime
-				ticks, _ := strconv.ParseFloat(field, 64)
-				c.seconds += weight * ticks * tick.Seconds()
-			}
+// idleVMCosts returns, for each round, the cost that one VM adds to the sites.
+func (b *vmBench) idleVMCosts(ctx context.Context, s *twoSites) (added []idleCost, err error) {
+	host := []int{s.gateway.PID()}
+	if err := backoff.Sleep(ctx, b.idle); err != nil {
+		return nil, err
+	}
+	base, err := b.dailyCost(ctx, host, s.node.PID())
+	for i := 0; i < idleVMs && err == nil; i++ {
+		var pid int
+		vm := fmt.Sprint("vm", i)
+		if pid, err = b.startVM(ctx, vm, "64M"); err == nil {
+			host, err = append(host, pid), b.protect(ctx, s.gateway, vm, "--standby", b.path("mnt/standby"), "--compare-every", rareComparison)
 		}
+	}
+	err = cmp.Or(err, backoff.Sleep(ctx, b.idle))
+	for i := 0; i < b.rounds && err == nil; i++ {
+		var c idleCost
+		c, err = b.dailyCost(ctx, host, s.node.PID())
+		added = append(added, idleCost{(c.host - base.host) / idleVMs, (c.node - base.node) / idleVMs, (c.bytes - base.bytes) / idleVMs})
+	}
+	return added, err
+}
+
+// idleCost holds processor seconds and written bytes.
+type idleCost struct{ host, node, bytes float64 }
+
+// dailyCost extrapolates the costs from idleWindow to a day.
+func (b *vmBench) dailyCost(ctx context.Context, host []int, node int) (c idleCost, err error) {
+	add := func(weight float64) error {
+		atHost, hostErr := secondsWithChildren(host...)
+		atNode, nodeErr := secondsWithChildren(node)
 		written, err := deviceWritten(b.path("mnt"))
-		c.bytes += weight * float64(written)
-		return err
+		c = idleCost{c.host + weight*atHost, c.node + weight*atNode, c.bytes + weight*float64(written)}
+		return cmp.Or(hostErr, nodeErr, err)
 	}
 	const windows = float64(24 * time.Hour / idleWindow)
-	err = cmp.Or(backoff.Sleep(ctx, b.idle), add(-windows), backoff.Sleep(ctx, idleWindow), add(windows))
+	err = cmp.Or(add(-windows), backoff.Sleep(ctx, idleWindow), add(windows))
 	return c, err
+}
+
+// secondsWithChildren returns the processor time of the processes, and of their children that have ended.
+func secondsWithChildren(pids ...int) (seconds float64, err error) {
+	for _, pid := range pids {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		if err != nil {
+			return 0, err
+		}
+		_, rest, _ := strings.Cut(string(stat), ") ")
+		for _, field := range strings.Fields(rest)[11:15] { // utime, stime, cutime and cstime
+			ticks, _ := strconv.ParseFloat(field, 64)
+			seconds += ticks * tick.Seconds()
+		}
+	}
+	return seconds, nil
 }

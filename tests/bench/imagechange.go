@@ -6,10 +6,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
+	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -22,7 +21,6 @@ import (
 // imageChange follows the changes to an image file.
 type imageChange struct {
 	path    string
-	dir     string           // for the files that zstd reads
 	blocks  map[int64][]byte // the blocks that have ever held data, by offset
 	changed []int64          // the offsets of those that the last read found changed, in ascending order
 }
@@ -57,35 +55,38 @@ func (m *imageChange) read() error {
 	}
 }
 
-// saveOld saves all data as the old content for the next call of compress.
-func (m *imageChange) saveOld() error { return m.save("old", slices.Sorted(maps.Keys(m.blocks))) }
-
-func (m *imageChange) save(name string, offsets []int64) error {
-	f, err := os.Create(filepath.Join(m.dir, name))
+// appendTo appends the changed blocks to a file.
+func (m *imageChange) appendTo(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriterSize(f, 1<<20)
-	for _, off := range offsets {
+	for _, off := range m.changed {
 		_, _ = w.Write(m.blocks[off]) // Flush reports the error
 	}
 	return errors.Join(w.Flush(), f.Close())
 }
 
-// compress returns the size of the changed blocks with zstd -3, and as a patch against all old data. Neither includes the blocks'
-// addresses, or any cost for unchanged blocks.
-func (m *imageChange) compress(ctx context.Context) (blocks, patch float64, err error) {
-	size := func(flags ...string) (float64, error) {
-		out, err := exec.CommandContext(ctx, "zstd", append(flags, "-qc", filepath.Join(m.dir, "new"))...).Output()
-		return float64(len(out)), err
+// compressed returns the size of the changed blocks with zstd -3, without their addresses.
+func (m *imageChange) compressed(ctx context.Context) (float64, error) {
+	var blocks net.Buffers
+	for _, off := range m.changed {
+		blocks = append(blocks, m.blocks[off])
 	}
-	if err := m.save("new", m.changed); err != nil {
-		return 0, 0, err
-	}
-	blocks, blocksErr := size("-3")
+	cmd := exec.CommandContext(ctx, "zstd", "-3", "-qc")
+	cmd.Stdin = &blocks
+	out, err := cmd.Output()
+	return float64(len(out)), err
+}
+
+// patchSize returns the size of the file changes as a patch against the file old. If changes holds the blocks of several steps, each
+// step can refer to all earlier ones, and zstd pays nothing for each step or for unchanged blocks.
+func patchSize(ctx context.Context, old, changes string) (float64, error) {
 	// With its default table of long matches, zstd misses most old blocks that it would find at the same offset of a whole image.
-	patch, err = size("-9", "--long=31", "--single-thread", "--zstd=ldmHashLog=26,ldmHashRateLog=4,ldmMinMatch=32", "--patch-from="+filepath.Join(m.dir, "old"))
-	return blocks, patch, cmp.Or(blocksErr, err)
+	out, err := exec.CommandContext(ctx, "zstd", "-9", "--long=31", "--single-thread", "--zstd=ldmHashLog=26,ldmHashRateLog=4,ldmMinMatch=32",
+		"--patch-from="+old, "-qc", changes).Output()
+	return float64(len(out)), err
 }
 
 // writeToVM writes the changed blocks through QEMU, which tracks them as it would a guest's. The disk cannot stay exported, because

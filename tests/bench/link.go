@@ -53,8 +53,8 @@ func measureLink(ctx context.Context, o options) (string, error) {
 	for i := range results {
 		g.Go(func() error {
 			r := &results[i]
-			for range o.rounds {
-				c, err := r.run(ctx, o)
+			for round := range o.rounds {
+				c, err := r.run(ctx, o, round == 0 && r.flags == nil) // the variants triple the time of a run
 				if err != nil {
 					return fmt.Errorf("%s: %w", r.name, err)
 				}
@@ -77,10 +77,10 @@ func measureLink(ctx context.Context, o options) (string, error) {
 
 func linkTables(results []linkResult) string {
 	var peers, modes strings.Builder
-	row(&peers, []string{"workload", "changed, MiB", "Weir, MiB", "÷ changed blocks with zstd", "÷ `patch-from`", "÷ Weir with a small disk"})
-	row(&modes, []string{"without a local copy", "sent ÷ with a copy", "received, MiB", "kept at the source ÷ with a copy"})
-	peers.WriteString("|---|---:|---:|---:|---:|---:|\n")
-	modes.WriteString("|---|---:|---:|---:|\n")
+	row(&peers, []string{"workload", "changed, MiB", "Weir, MiB", "÷ changed blocks with zstd", "÷ `patch-from`"})
+	row(&modes, []string{"workload, first run", "sent ÷ with a small disk", "without a local copy: sent ÷ with one", "received, MiB", "kept at the source ÷ with one"})
+	peers.WriteString("|---|---:|---:|---:|---:|\n")
+	modes.WriteString("|---|---:|---:|---:|---:|\n")
 	for _, r := range results {
 		of := func(format string, figure func(linkCost) float64) string { return spread(format, each(r.runs, figure)) }
 		mib := func(figure func(linkCost) float64) string {
@@ -88,10 +88,11 @@ func linkTables(results []linkResult) string {
 		}
 		row(&peers, []string{r.name, mib(func(c linkCost) float64 { return c.changed }), mib(func(c linkCost) float64 { return c.full.sent }),
 			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.blocks }),
-			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.patch }),
-			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.small.sent })})
-		row(&modes, []string{r.name, of("%.2f", func(c linkCost) float64 { return c.none.sent / c.full.sent }),
-			mib(func(c linkCost) float64 { return c.none.received }), of("%.3f", func(c linkCost) float64 { return c.none.kept / c.full.kept })})
+			of("%.2f", func(c linkCost) float64 { return c.full.sent / c.patch })})
+		if c := r.runs[0]; c.variants {
+			fmt.Fprintf(&modes, "| %s | %.2f | %.2f | %.1f | %.3f |\n",
+				r.name, c.full.sent/c.small.sent, c.none.sent/c.full.sent, c.none.received/(1<<20), c.none.kept/c.full.kept)
+		}
 	}
 	return peers.String() + "\n" + modes.String()
 }

@@ -20,10 +20,11 @@ const logShrinks = 75 * time.Second
 // linkCost holds the bytes of one run of a workload.
 type linkCost struct {
 	changed       float64 // blocks of 4 KiB that differ after each step
-	blocks, patch float64 // see imageChange.compress
+	blocks, patch float64 // see imageChange.compressed and patchSize
 
-	// A VM with a disk of 500 GiB is protected with a local copy and without one. Another VM has a disk of the file system's size.
-	full, none, small protectionCost
+	full        protectionCost // a VM with a disk of 500 GiB, with a local copy
+	none, small protectionCost // the same VM without a local copy, and a VM with a disk of the file system's size
+	variants    bool           // none and small are measured too
 }
 
 func (c linkCost) String() string {
@@ -31,22 +32,43 @@ func (c linkCost) String() string {
 		c.changed/1024, c.blocks/1024, c.patch/1024, c.full.sent/1024, c.none.sent/1024, c.small.sent/1024, c.full.kept/1024, c.none.kept/1024)
 }
 
+// protections returns the protections that the run measures.
+func (c *linkCost) protections() []*protectionCost {
+	if c.variants {
+		return []*protectionCost{&c.full, &c.none, &c.small}
+	}
+	return []*protectionCost{&c.full}
+}
+
+// disks returns the disk size of each VM of the run.
+func (c *linkCost) disks() map[string]string {
+	sizes := map[string]string{}
+	for _, p := range c.protections() {
+		sizes[p.vm] = p.size
+	}
+	return sizes
+}
+
 // protectionCost is what one gateway has spent on one VM.
 type protectionCost struct {
 	daemon               *harness.Daemon
-	vm                   string
+	vm, size, localCopy  string
 	sent, received, kept float64
 }
 
 // run runs the workload on a file system in the file fs.img. After each step, it writes the changes to the VMs and makes a round.
-func (w linkWorkload) run(ctx context.Context, o options) (c linkCost, err error) {
+func (w linkWorkload) run(ctx context.Context, o options, variants bool) (c linkCost, err error) {
+	c = linkCost{variants: variants,
+		full:  protectionCost{vm: "large", size: "500G", localCopy: api.LocalCopyFull},
+		none:  protectionCost{vm: "large", size: "500G", localCopy: api.LocalCopyNone},
+		small: protectionCost{vm: "small", size: wireSize, localCopy: api.LocalCopyFull}}
 	err = withVMBench(o, func(b *vmBench) error {
 		load, err := b.prepareWorkload(ctx, w.open)
 		if err != nil {
 			return err
 		}
-		image := &imageChange{path: b.path("fs.img"), dir: b.dir, blocks: map[int64][]byte{}}
-		if err := cmp.Or(image.read(), b.protectThreeWays(ctx, &c, image, w.flags)); err != nil {
+		image := &imageChange{path: b.path("fs.img"), blocks: map[int64][]byte{}}
+		if err := cmp.Or(image.read(), image.appendTo(b.path("old")), c.protect(ctx, b, image, w.flags)); err != nil {
 			return err
 		}
 		steps, err := load.Steps(ctx)
@@ -58,7 +80,12 @@ func (w linkWorkload) run(ctx context.Context, o options) (c linkCost, err error
 		if err != nil {
 			return err
 		}
-		return cmp.Or(backoff.Sleep(ctx, logShrinks), c.full.measureKept(ctx), c.none.measureKept(ctx))
+		shrunk := time.Now().Add(logShrinks)
+		c.patch, err = patchSize(ctx, b.path("old"), b.path("changes"))
+		if err != nil || !variants {
+			return err
+		}
+		return cmp.Or(backoff.Sleep(ctx, time.Until(shrunk)), c.full.measureKept(ctx), c.none.measureKept(ctx))
 	})
 	return c, err
 }
@@ -81,8 +108,9 @@ func (b *vmBench) prepareWorkload(ctx context.Context, open newWorkload) (*wire.
 	return load, err
 }
 
-func (b *vmBench) protectThreeWays(ctx context.Context, c *linkCost, image *imageChange, flags []string) error {
-	for vm, size := range map[string]string{"large": "500G", "small": wireSize} {
+// protect starts the VMs with the image's content, and a gateway for each protection.
+func (c *linkCost) protect(ctx context.Context, b *vmBench, image *imageChange, flags []string) error {
+	for vm, size := range c.disks() {
 		if _, err := b.startVM(ctx, vm, size); err != nil {
 			return err
 		}
@@ -90,27 +118,34 @@ func (b *vmBench) protectThreeWays(ctx context.Context, c *linkCost, image *imag
 			return err
 		}
 	}
-	c.full.vm, c.none.vm, c.small.vm = "large", "large", "small"
-	for p, mode := range map[*protectionCost]string{&c.full: api.LocalCopyFull, &c.none: api.LocalCopyNone, &c.small: api.LocalCopyFull} {
+	var pids []int
+	for _, p := range c.protections() {
 		var err error
-		if p.daemon, err = b.up(ctx, p.vm+"-"+mode, flags...); err != nil {
+		if p.daemon, err = b.up(ctx, p.vm+"-"+p.localCopy, flags...); err != nil {
 			return err
 		}
-		if err := b.protect(ctx, p.daemon, p.vm, "--local-copy", mode, "--every", "24h", "--compare-every", "8000h"); err != nil {
+		if err := b.protect(ctx, p.daemon, p.vm, "--local-copy", p.localCopy, "--every", "24h", "--compare-every", rareComparison); err != nil {
 			return err
 		}
+		pids = append(pids, p.daemon.PID())
 	}
-	return awaitIdle(ctx, b.idle, c.full.daemon.PID(), c.small.daemon.PID()) // they scan their copies for the index
+	return awaitIdle(ctx, b.idle, pids...) // they scan their copies for the index
 }
 
 // step adds the costs of the changes since the last step.
 func (c *linkCost) step(ctx context.Context, b *vmBench, image *imageChange) error {
-	if err := cmp.Or(image.saveOld(), image.read()); err != nil {
+	if err := cmp.Or(image.read(), image.appendTo(b.path("changes"))); err != nil {
 		return err
 	}
-	blocks, patch, err := image.compress(ctx)
-	c.changed, c.blocks, c.patch = c.changed+image.bytes(), c.blocks+blocks, c.patch+patch
-	return cmp.Or(err, b.writeToVM(ctx, "large", image), b.writeToVM(ctx, "small", image), c.full.round(ctx), c.none.round(ctx), c.small.round(ctx))
+	blocks, err := image.compressed(ctx)
+	c.changed, c.blocks = c.changed+image.bytes(), c.blocks+blocks
+	for vm := range c.disks() {
+		err = cmp.Or(err, b.writeToVM(ctx, vm, image))
+	}
+	for _, p := range c.protections() {
+		err = cmp.Or(err, p.round(ctx))
+	}
+	return err
 }
 
 // round makes a recovery point, and adds its bytes on the link.

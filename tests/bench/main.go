@@ -16,6 +16,7 @@ import (
 
 type options struct {
 	nodeDir string // directory for the node of withTwoSites; "" puts it next to the gateway
+	tempDir string // parent of the directory of withTwoSites; "" is the system's default
 	export  int64  // size in bytes of the exports of weirUp and peer
 	seconds int
 	rounds  int
