@@ -125,6 +125,24 @@ func TestVMWithoutLocalCopy(t *testing.T) {
 	p.Tool("cmp", p.Images[1], filepath.Join(standby, "web-hdb.raw"))
 }
 
+// The default mode goes by the disks' whole size, because thin images can grow to it.
+//
+//weir:full-only
+func TestLargeVMGetsNoLocalCopy(t *testing.T) {
+	var fs syscall.Statfs_t
+	if err := syscall.Statfs(t.TempDir(), &fs); err != nil {
+		t.Fatal(err)
+	}
+	half := int64(fs.Bavail) * fs.Bsize / 2 &^ (1<<20 - 1)
+	p := newProtectedVM(t, testContext(t, 10*time.Minute), vmtest.Options{Size: half}) // two disks
+	p.write(3)
+	wants(t, p.protect("web", "--every", "1s"), "Local copy: none")
+	p.awaitFirstCopy()
+	if mode := p.status().LocalCopy; mode != api.LocalCopyNone {
+		t.Errorf("the local copy is %q", mode)
+	}
+}
+
 // The rounds of an idle VM start no backup and store nothing, but keep its recovery point current.
 func TestIdleVM(t *testing.T) {
 	p := newProtectedVM(t, testContext(t, 5*time.Minute), vmtest.Options{Size: 16 << 20, UEFI: true})
