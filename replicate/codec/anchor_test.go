@@ -63,11 +63,14 @@ func TestAnchorsAreMaxima(t *testing.T) {
 	}
 }
 
-// TestZeroPaddingIsNotLookedUp writes random records with zero padding, beside other such records. They share nothing but the padding.
+// TestZeroPaddingIsNotLookedUp writes random records with zero padding, beside old records with a single non-zero byte.
 func TestZeroPaddingIsNotLookedUp(t *testing.T) {
-	const known, fresh, record = 8 << 20, 1 << 20, 512
+	const known, fresh, record = 1 << 20, 1 << 20, 512
 	now, random := make([]byte, known+fresh), rand.NewChaCha8([32]byte{})
-	for r := range slices.Chunk(now, record) {
+	for r := range slices.Chunk(now[:known], record) {
+		r[100] = byte(random.Uint64())
+	}
+	for r := range slices.Chunk(now[known:], record) {
 		_, _ = random.Read(r[:record/2]) // never fails
 	}
 	old := append(bytes.Clone(now[:known]), make([]byte, fresh)...)
