@@ -233,7 +233,7 @@ func (x *anchors) largest(from, to int, most uint32) (at int, v uint32) {
 // unrelated runs of zeroes. Each such candidate costs a read, and a match would only copy zeroes.
 const anchorNonZero = 4
 
-// add appends the anchor at i, unless its content is mostly zeroes or it overlaps a previous anchor with the same fingerprint.
+// add appends the anchor at i, unless it has too few non-zero bytes or it overlaps a previous anchor with the same fingerprint.
 func (x *anchors) add(content []byte, lo, i int) {
 	if anchorBytes-bytes.Count(content[i:i+anchorBytes], []byte{0}) < anchorNonZero {
 		return
