@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -84,15 +83,11 @@ func (b *vmBench) dailyCost(ctx context.Context, host []int, node int) (c idleCo
 // secondsWithChildren returns the processor time of the processes, and of their children that have ended.
 func secondsWithChildren(pids ...int) (seconds float64, err error) {
 	for _, pid := range pids {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		own, children, err := processorTime(pid)
 		if err != nil {
 			return 0, err
 		}
-		_, rest, _ := strings.Cut(string(stat), ") ")
-		for _, field := range strings.Fields(rest)[11:15] { // utime, stime, cutime and cstime
-			ticks, _ := strconv.ParseFloat(field, 64)
-			seconds += ticks * tick.Seconds()
-		}
+		seconds += (own + children).Seconds()
 	}
 	return seconds, nil
 }

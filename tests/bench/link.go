@@ -67,7 +67,7 @@ func measureLink(ctx context.Context, o options) (string, error) {
 	if err := g.Wait(); err != nil {
 		return "", err
 	}
-	table := fmt.Sprintf("`go run ./tests/bench -rounds %d link`, %s\n\n%s", o.rounds, machine(), linkTables(results))
+	table := fmt.Sprintf("`go run ./tests/bench -idle %s -rounds %d link`, %s\n\n%s", o.idle, o.rounds, machine(), linkTables(results))
 	fmt.Print(table)
 	if o.out == "" {
 		return table, nil

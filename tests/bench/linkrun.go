@@ -28,8 +28,11 @@ type linkCost struct {
 }
 
 func (c linkCost) String() string {
-	return fmt.Sprintf("KiB changed %.0f, blocks with zstd %.0f, patch-from %.0f, Weir %.0f, without a copy %.0f, small disk %.0f; kept %.0f and %.0f",
-		c.changed/1024, c.blocks/1024, c.patch/1024, c.full.sent/1024, c.none.sent/1024, c.small.sent/1024, c.full.kept/1024, c.none.kept/1024)
+	s := fmt.Sprintf("KiB changed %.0f, blocks with zstd %.0f, patch-from %.0f, Weir %.0f", c.changed/1024, c.blocks/1024, c.patch/1024, c.full.sent/1024)
+	if c.variants {
+		s += fmt.Sprintf(", without a copy %.0f, small disk %.0f; kept %.0f and %.0f", c.none.sent/1024, c.small.sent/1024, c.full.kept/1024, c.none.kept/1024)
+	}
+	return s
 }
 
 // protections returns the protections that the run measures.

@@ -43,21 +43,33 @@ func startProcess(ctx context.Context, name, addr string, argv ...string) (*proc
 // tick is the unit of CPU time in /proc (proc(5); USER_HZ is 100 on every architecture that Go supports).
 const tick = 10 * time.Millisecond
 
-// cpu returns the processor time that the process has used, user and system, all threads (proc(5): fields 14 and 15 of
-// stat).
+// cpu returns the processor time that the process has used.
 func (p *process) cpu() (time.Duration, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid))
+	own, _, err := processorTime(p.pid)
+	return own, err
+}
+
+// processorTime returns the user and system time of a process, and that of its children that have ended (proc(5): fields 14
+// to 17 of stat).
+func processorTime(pid int) (own, children time.Duration, err error) {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	_, rest, _ := strings.Cut(string(stat), ") ")
-	f := strings.Fields(rest)
-	if len(f) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat is %q", p.pid, stat)
+	fields := strings.Fields(rest)
+	if len(fields) < 15 {
+		return 0, 0, fmt.Errorf("/proc/%d/stat is %q", pid, stat)
 	}
-	user, err1 := strconv.ParseInt(f[11], 10, 64)
-	system, err2 := strconv.ParseInt(f[12], 10, 64)
-	return time.Duration(user+system) * tick, errors.Join(err1, err2)
+	var times [4]time.Duration
+	for i, field := range fields[11:15] {
+		ticks, err := strconv.ParseInt(field, 10, 64)
+		if err != nil {
+			return 0, 0, fmt.Errorf("/proc/%d/stat: %w", pid, err)
+		}
+		times[i] = time.Duration(ticks) * tick
+	}
+	return times[0] + times[1], times[2] + times[3], nil
 }
 
 // figure is one server's result for one cell in one round.
