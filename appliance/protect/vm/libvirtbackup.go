@@ -13,6 +13,9 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
+// libvirtJobPrefix starts the IDs that libvirt gives the block jobs of a backup: backup-DISK-NODE.
+const libvirtJobPrefix = "backup-"
+
 func (v *libvirtVM) beginBackup(ctx context.Context, socket string, disks []disk, scratch []string) error {
 	pull := &libvirtxml.DomainBackupPull{
 		Server: &libvirtxml.DomainBackupPullServer{UNIX: &libvirtxml.DomainBackupPullServerUNIX{Socket: socket}},
@@ -90,6 +93,9 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 			if ours, err := v.ownsBackup(ctx); !ours || err != nil {
 				return err
 			}
+			if polls > 0 {
+				v.reportEndedJobs(ctx)
+			}
 		}
 		if polls == 0 {
 			if err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error { return l.DomainAbortJob(v.domain) }); err != nil {
@@ -98,6 +104,21 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 		}
 		if err := backoff.Sleep(ctx, pollInterval); err != nil {
 			return err
+		}
+	}
+}
+
+// reportEndedJobs makes libvirt notice the backup's block jobs that have ended in QEMU.
+//
+// libvirt 9.0 handles QEMU's events in one thread. If the guest agent starts or stops during a backup, that thread waits for the backup
+// to end, which is itself a later event. After 30 s it drops the agent's event, and then never connects to the agent. A synchronous
+// abort handles a job's pending event in the caller's thread instead. Errors are ignored, because libvirt reports one even then.
+func (v *libvirtVM) reportEndedJobs(ctx context.Context) {
+	jobs, _ := blockJobs(ctx, v)
+	for _, j := range jobs {
+		if rest, isBackup := strings.CutPrefix(j.ID, libvirtJobPrefix); isBackup && j.Status == "concluded" {
+			disk, _, _ := strings.Cut(rest, "-")
+			_ = v.conn.Do(ctx, func(l *libvirt.Libvirt) error { return l.DomainBlockJobAbort(v.domain, disk, 0) })
 		}
 	}
 }
@@ -111,5 +132,5 @@ func (v *libvirtVM) endForgottenBackup(ctx context.Context) error {
 	if err != nil || !slices.ContainsFunc(nodes, isScratch) || v.busy(ctx) {
 		return err
 	}
-	return dismantleBackup(ctx, v, v.config, "backup-", isScratch)
+	return dismantleBackup(ctx, v, v.config, libvirtJobPrefix, isScratch)
 }
