@@ -10,6 +10,12 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/inspect"
+	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/appliance/internal/verify"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -28,6 +34,20 @@ func (c *counted) Invoke(ctx context.Context, method string, args, reply any, op
 	return err
 }
 
+// countedGroups makes the reads of recovery points go through calls.
+type countedGroups struct {
+	*group.Set
+	calls rpc.ProviderClient
+}
+
+func (g countedGroups) PointDevice(volume, point string) (*pointdev.Device, error) {
+	d, err := g.Set.PointDevice(volume, point)
+	if err != nil {
+		return nil, err
+	}
+	return pointdev.New(g.calls, d.Name, d.Point, d.Volume, d.Size(), d.BlockSize()), nil
+}
+
 // TestCommandsFollowContent uses an 8 TiB volume with 12 KiB of data. No command's cost may depend on the volume's size.
 func TestCommandsFollowContent(t *testing.T) {
 	c := testConfig(t)
@@ -35,7 +55,10 @@ func TestCommandsFollowContent(t *testing.T) {
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	n := &counted{ClientConnInterface: s.cluster.Conn}
-	s.cluster.Calls = rpc.NewProviderClient(n)
+	client := cluster.New(s.proc) // the system's own client cannot be changed, because its goroutines use it
+	client.Conn, client.Calls, client.LocalNode = s.cluster.Conn, rpc.NewProviderClient(n), s.cluster.LocalNode
+	verifier, inspector := verify.New(client, s.groups, s.alerting), inspect.New(s.proc, client, countedGroups{s.groups, client.Calls}, s.pins)
+	catalog := points.NewCatalog(s.proc, client, s.groups, s.pins, s.pointReader)
 	d := dial(t, s, "v")
 	defer d.Close()
 	block := make([]byte, 4096)
@@ -55,22 +78,22 @@ func TestCommandsFollowContent(t *testing.T) {
 		do   func() error
 	}{
 		{"verify", func() error {
-			r, err := s.verifier.Verify(t.Context(), "v", quiet)
+			r, err := verifier.Verify(t.Context(), "v", quiet)
 			if err == nil && !r.Equal {
 				t.Errorf("verify: %+v", r)
 			}
 			return err
 		}},
 		{"diff", func() error {
-			r, err := s.inspector.Diff(t.Context(), "v", "one", "two", 10, quiet)
+			r, err := inspector.Diff(t.Context(), "v", "one", "two", 10, quiet)
 			if err == nil && r.Changed != 512 {
 				t.Errorf("diff: %+v", r)
 			}
 			return err
 		}},
-		{"explain", func() error { _, err := s.inspector.Explain(t.Context(), "v", 3<<40, 4096); return err }},
-		{"explain all", func() error { _, err := s.inspector.Explain(t.Context(), "v@two", 0, 0); return err }},
-		{"list", func() error { _, err := s.points.Snapshots(t.Context(), api.DefaultGroup); return err }},
+		{"explain", func() error { _, err := inspector.Explain(t.Context(), "v", 3<<40, 4096); return err }},
+		{"explain all", func() error { _, err := inspector.Explain(t.Context(), "v@two", 0, 0); return err }},
+		{"list", func() error { _, err := catalog.Snapshots(t.Context(), api.DefaultGroup); return err }},
 	} {
 		calls, bytes := n.calls.Load(), n.bytes.Load()
 		if err := x.do(); err != nil {
@@ -78,7 +101,7 @@ func TestCommandsFollowContent(t *testing.T) {
 		}
 		calls, bytes = n.calls.Load()-calls, n.bytes.Load()-bytes
 		t.Logf("%s: %d calls, %d bytes", x.what, calls, bytes)
-		if calls > 100 || bytes > 8<<20 {
+		if calls == 0 || calls > 100 || bytes > 8<<20 {
 			t.Errorf("%s of a volume with next to nothing on it: %d calls, %d bytes from the provider", x.what, calls, bytes)
 		}
 	}
