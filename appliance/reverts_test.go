@@ -152,7 +152,7 @@ func TestRevertIsKilled(t *testing.T) {
 		{reverter.StepKeep, 0, "new"}, {reverter.StepFetch, 100, "new"},
 		{reverter.StepWrite, 0, "old"}, {reverter.StepWrite, 60, "old"}, {reverter.StepWrite, 100, "old"}, {reverter.StepCommit, 0, "old"},
 	} {
-		t.Logf("killed at %d %% of %s", c.percent, c.step)
+		testenv.Progress(t, "killed at %d %% of %s", c.percent, c.step)
 		s.killAt(c.step, c.percent)
 		*s = *startRevertSite(t, s.dir)
 		testenv.Until(t, "a revert that has ended", func() bool { return !s.main().Reverter.Busy() })

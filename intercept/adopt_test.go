@@ -229,7 +229,7 @@ func testAdoptPowerLoss(t *testing.T, create func(*Group, []byte) error) {
 	t.Logf("seed %d", seed)
 	const size = 4 * todo.UnitBytesMin
 	image := bytes.Repeat([]byte{1, 2, 3, 4}, size/4)
-	for k := 1; ; k += strideOf(2) {
+	for k := 1; ; k = nextOf(t, k, 2) {
 		m := vfstest.NewMem(seed + uint64(k))
 		putImage(t, m, image)
 		g, err := Create(scenarioDir, syncOptions(m))

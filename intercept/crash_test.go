@@ -530,6 +530,13 @@ func strideOf(n int) int {
 // firstOf picks the first operation to fail at random.
 func firstOf(t *testing.T, n int) int { return 1 + testenv.Rand(t).IntN(strideOf(n)) }
 
+// nextOf reports that the run with a fault at operation k has ended, and returns the next operation to fail.
+func nextOf(t *testing.T, k, n int) int {
+	t.Helper()
+	testenv.Progress(t, "operation %d", k)
+	return k + strideOf(n)
+}
+
 // Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that includes all flushed ones (G1, G2).
 //
 //weir:race-full-only
@@ -537,7 +544,7 @@ func TestPowerLossAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
 	k := 0
-	for k = firstOf(t, 5); ; k += strideOf(5) {
+	for k = firstOf(t, 5); ; k = nextOf(t, k, 5) {
 		s := &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}
 		fired, err := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
@@ -588,7 +595,7 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 func TestKillAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(t, 8); ; k += strideOf(8) {
+	for k := firstOf(t, 8); ; k = nextOf(t, k, 8) {
 		s := &scenario{t: t}
 		fired, _ := s.crashAt(seed, k, vfstest.ErrPowerLost)
 		if !fired {
@@ -607,7 +614,7 @@ func TestKillAtEveryOperation(t *testing.T) {
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(t, 7); ; k += strideOf(7) {
+	for k := firstOf(t, 7); ; k = nextOf(t, k, 7) {
 		s := &scenario{t: t}
 		fault := []error{syscall.EIO, syscall.ENOSPC}[testenv.Rand(t).IntN(2)]
 		fired, err := s.crashAt(seed, k, fault)

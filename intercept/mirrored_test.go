@@ -60,7 +60,7 @@ func TestTakeoverAtEveryOperation(t *testing.T) {
 	for _, fault := range []error{vfstest.ErrPowerLost, syscall.ENOSPC} {
 		k := firstOf(t, 13)
 		for takeOverAt(t, seed, k, fault, &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}) {
-			k += strideOf(13)
+			k = nextOf(t, k, 13)
 		}
 		t.Logf("%v: %d operations", fault, k)
 	}
@@ -71,7 +71,7 @@ func TestTakeoverAtEveryOperation(t *testing.T) {
 //weir:full-only
 func TestNeighboursTakeoverAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
-	for k := firstOf(t, 60); ; k += strideOf(60) {
+	for k := firstOf(t, 60); ; k = nextOf(t, k, 60) {
 		pool := crowdedPool()
 		var groups []*scenario
 		for i := range 3 {
@@ -92,7 +92,7 @@ func TestMoveTakeoverAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	k := firstOf(t, 7)
 	for cutMove(t, seed, k, vfstest.ErrPowerLost, true) {
-		k += strideOf(7)
+		k = nextOf(t, k, 7)
 	}
 	t.Logf("%d operations", k)
 }

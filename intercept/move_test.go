@@ -213,7 +213,7 @@ func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	for _, fault := range []error{vfstest.ErrPowerLost, syscall.EIO} {
 		k := firstOf(t, 3)
 		for cutMove(t, seed, k, fault, false) {
-			k += strideOf(3)
+			k = nextOf(t, k, 3)
 		}
 		t.Logf("%v: %d operations", fault, k)
 	}

@@ -237,7 +237,7 @@ func TestFlushFindsLittle(t *testing.T) {
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(t, 60); ; k += strideOf(60) {
+	for k := firstOf(t, 60); ; k = nextOf(t, k, 60) {
 		m, pool, stopped := vfstest.NewMem(seed), crowdedPool(), make(chan struct{})
 		var groups [3]*scenario
 		for i := range groups {

@@ -20,7 +20,7 @@ import (
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
-	for k := firstOf(t, 11); ; k += strideOf(11) {
+	for k := firstOf(t, 11); ; k = nextOf(t, k, 11) {
 		s := &scenario{t: t, local: testenv.Rand(t).IntN(2) == 0}
 		fired, err := s.crashAt(seed, k, syscall.EIO)
 		if !fired {
@@ -40,7 +40,7 @@ func TestPowerLossAfterFailedSync(t *testing.T) {
 			t.Run(fmt.Sprintf("%s local %v", prefix, local), func(t *testing.T) {
 				seed := testenv.Seed(t)
 				t.Logf("seed %d", seed)
-				for k := firstOf(t, 7); ; k += strideOf(7) {
+				for k := firstOf(t, 7); ; k = nextOf(t, k, 7) {
 					s := &scenario{t: t, local: local}
 					fired, err := s.failSync(seed, prefix, k)
 					if !fired {

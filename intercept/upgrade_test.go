@@ -24,7 +24,7 @@ func TestUpgradeCutOffAtEveryOperation(t *testing.T) {
 			old := newWorld(t)
 			build(old)
 			old.writeVersion1()
-			for k, cut := firstOf(t, 6), true; cut; k += strideOf(6) {
+			for k, cut := firstOf(t, 6), true; cut; k = nextOf(t, k, 6) {
 				w := old.clone(t)
 				w.disk.SetHook(func(op vfstest.Op) error {
 					if op.Number == k {

@@ -11,11 +11,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/stamp"
 	"github.com/weirstor/weir/tests/testenv"
@@ -220,12 +222,31 @@ func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 	if err := n.history.Check(now, stamp.ProcessDeath()); err != nil {
 		t.Fatalf("after %s: the volumes: %v", f.name, err)
 	}
-	waitDisks(t, ctx, n.gateway, "a")
+	n.awaitDisks(t, ctx)
 	n.checkPoints(t, ctx)
 	if err := n.history.Check(n.stateAt(t, name), stamp.AtLeast(before)); err != nil {
 		t.Fatalf("after %s: point %s: %v", f.name, name, err)
 	}
 	n.history.Continue(now)
+}
+
+// awaitDisks waits for the standby disks. A node that has lost its data first copies every named point, which takes minutes on a busy
+// computer. Each change in what the nodes lack therefore counts as progress.
+func (n *nemesis) awaitDisks(t *testing.T, ctx context.Context) {
+	t.Helper()
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watching, stop := context.WithCancel(ctx)
+	defer stop()
+	watcher.Go(func() {
+		for last := ""; backoff.Sleep(watching, 10*time.Second) == nil; {
+			if err := n.nothingLacks(watching); err != nil && err.Error() != last && watching.Err() == nil {
+				last = err.Error()
+				testenv.Progress(t, "%s", last)
+			}
+		}
+	})
+	waitDisks(t, ctx, n.gateway, "a")
 }
 
 // advance waits until by more sequence numbers are committed.

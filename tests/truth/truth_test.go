@@ -11,7 +11,7 @@ import (
 
 // TestTruth requires at least 95 % of the changed bytes to get the right class, overall and for each workload.
 //
-//weir:full-only
+//weir:heavy
 func TestTruth(t *testing.T) {
 	for kind, fs := range kinds {
 		t.Run(kind, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // manyPoints returns a State whose group has the given numbers of volumes and kept points. Every hundredth point has a name.
@@ -84,7 +85,7 @@ func TestPointsComeInPages(t *testing.T) {
 			if next != 0 {
 				t.Errorf("after %d pages %d points are missing", pages, next)
 			}
-			t.Logf("%d volumes, %d points, brief %v: %d pages", c.volumes, c.points, brief, pages)
+			testenv.Progress(t, "%d volumes, %d points, brief %v: %d pages", c.volumes, c.points, brief, pages)
 		}
 		o := ask(&rpc.PointsRequest{Paged: true, Brief: true, Outline: true}, 1<<17)
 		if l := o.GetPoints(); int(o.GetKept()) != c.points || int(o.GetNamed()) != c.points/100 || len(l) < outlinePoints || len(l) > outlinePoints+outlineNames ||
