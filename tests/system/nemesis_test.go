@@ -231,7 +231,7 @@ func (n *nemesis) round(t *testing.T, ctx context.Context, round int, f fault) {
 }
 
 // awaitDisks waits for the standby disks. A node that has lost its data first copies every named point, which takes minutes on a busy
-// computer. Each change in what the nodes lack therefore counts as progress.
+// computer. Each copied point therefore counts as progress.
 func (n *nemesis) awaitDisks(t *testing.T, ctx context.Context) {
 	t.Helper()
 	var watcher sync.WaitGroup
@@ -239,14 +239,23 @@ func (n *nemesis) awaitDisks(t *testing.T, ctx context.Context) {
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
 	watcher.Go(func() {
-		for last := ""; backoff.Sleep(watching, 10*time.Second) == nil; {
-			if err := n.nothingLacks(watching); err != nil && err.Error() != last && watching.Err() == nil {
-				last = err.Error()
-				testenv.Progress(t, "%s", last)
+		for last := n.copiedPoints(); backoff.Sleep(watching, 2*time.Second) == nil; {
+			if copied := n.copiedPoints(); copied > last {
+				last = copied
+				testenv.Progress(t, "the nodes have copied %d points", copied)
 			}
 		}
 	})
 	waitDisks(t, ctx, n.gateway, "a")
+}
+
+// copiedPoints counts in the nodes' logs, because the status does not say what a joining node lacks.
+func (n *nemesis) copiedPoints() (count int) {
+	for _, node := range n.nodes {
+		log, _ := os.ReadFile(node.Log) // an unreadable log shows no progress
+		count += strings.Count(string(log), "copying a point from a peer")
+	}
+	return count
 }
 
 // advance waits until by more sequence numbers are committed.
