@@ -34,7 +34,7 @@ func (c *counted) Invoke(ctx context.Context, method string, args, reply any, op
 	return err
 }
 
-// countedGroups makes the reads of recovery points go through calls.
+// countedGroups reads recovery points with its own provider client, so that those reads are counted too.
 type countedGroups struct {
 	*group.Set
 	calls rpc.ProviderClient

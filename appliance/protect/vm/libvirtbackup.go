@@ -112,7 +112,9 @@ func (v *libvirtVM) endBackup(ctx context.Context) error {
 //
 // libvirt 9.0 handles QEMU's events in one thread. If the guest agent starts or stops during a backup, that thread waits for the backup
 // to end, which is itself a later event. After 30 s it drops the agent's event, and then never connects to the agent. A synchronous
-// abort handles a job's pending event in the caller's thread instead. Errors are ignored, because libvirt reports one even then.
+// abort handles a job's pending event in the caller's thread instead.
+//
+// Errors are ignored: the abort can fail although it has handled the event, and endBackup calls this again until the backup has ended.
 func (v *libvirtVM) reportEndedJobs(ctx context.Context) {
 	jobs, _ := blockJobs(ctx, v)
 	for _, j := range jobs {
