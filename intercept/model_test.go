@@ -351,6 +351,7 @@ func (m *model) recover(kill bool, writes []write, acked []bool) {
 // Random operations, crashes and restarts on one group, or on two that share a pool, match a model of each group.
 func TestModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
+		testenv.Progress(t, "starting a history")
 		s := &modelDisk{t: rt, fs: vfstest.NewMem(rapid.Uint64().Draw(rt, "seed"))}
 		defer s.closeAll()
 		if rapid.Bool().Draw(rt, "neighbours") {

@@ -156,6 +156,7 @@ func TestRoundsAreCommittedWhole(t *testing.T) {
 		runs = 6
 	}
 	for run := range runs {
+		testenv.Progress(t, "run %d", run)
 		m := newRoundModel(t, uint64(run))
 		large := 0 // rounds beyond the log since the last catch-up; each may need a shadow
 		for range 60 {

@@ -41,6 +41,7 @@ func TestLostPart(t *testing.T) {
 	w.mustOpen()
 	w.sameEverywhere(c, w.epoch(""))
 	for _, part := range partsOfFolder {
+		testenv.Progress(t, "losing %s", part)
 		whole, lossy, away := c.threeNodes()
 		c.stop(away)
 		snapshotAll(t, c.nodes[lossy])

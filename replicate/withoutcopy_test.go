@@ -229,7 +229,8 @@ func TestWithoutCopyRandom(t *testing.T) {
 	if testing.Short() {
 		steps = 25
 	}
-	for range steps {
+	for step := range steps {
+		testenv.Progress(t, "step %d", step)
 		off, n := r.rnd.IntN(vmDiskBytes), 1<<r.rnd.IntN(21)
 		r.overwrite(off, n, 1<<(4*r.rnd.IntN(3)))
 		r.change(func() { copy(r.disk[r.rnd.IntN(vmDiskBytes):], r.disk[off/2:][:n/2]) })

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/replica/internal/ingest"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 var errSilent = errors.New("no answer")
@@ -231,6 +232,7 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 // newest point.
 func TestCopyOfAnyHistory(t *testing.T) {
 	for seed := range uint64(24) {
+		testenv.Progress(t, "history %d", seed)
 		src := newSource(t, 100+seed)
 		src.addVolume(2<<20 + 512)
 		var kept []*sourcePoint

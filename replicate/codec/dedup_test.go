@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // storedBlocks is a Stored by block number.
@@ -30,9 +31,10 @@ func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Locat
 // TestStoredIsNamed encodes content of which the provider already stores parts. The packs decode normally, and their deduplicated ranges
 // refer to that content at the reported locations.
 func TestStoredIsNamed(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
-		size := rapid.IntRange(1, 24<<20).Draw(t, "size")
+	rapid.Check(t, func(rt *rapid.T) {
+		rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 1))
+		size := rapid.IntRange(1, 24<<20).Draw(rt, "size")
+		testenv.Progress(t, "a volume of %d bytes", size)
 		content := make([]byte, size)
 		fill(rnd, content)
 		for at := 0; at+8192 < size; at += 1 + rnd.IntN(1<<18) { // some of it can be compressed
@@ -61,14 +63,14 @@ func TestStoredIsNamed(t *testing.T) {
 			end := 0
 			for _, l := range p.Lent {
 				if l.At < end || l.At+l.Blocks*pack.DedupBlockBytes > len(p.Bytes) {
-					t.Fatalf("%+v of a pack of %d bytes, after %d", l, len(p.Bytes), end)
+					rt.Fatalf("%+v of a pack of %d bytes, after %d", l, len(p.Bytes), end)
 				}
 				for k := range l.Blocks {
 					place := l.From
 					place.Block += uint64(k)
 					at, ok := where[place]
 					if !ok || !bytes.Equal(content[at*blockSize:][:blockSize], p.Bytes[l.At+k*pack.DedupBlockBytes:][:pack.DedupBlockBytes]) {
-						t.Fatalf("block %d of %+v is not what is stored there", k, l)
+						rt.Fatalf("block %d of %+v is not what is stored there", k, l)
 					}
 				}
 				end = l.At + l.Blocks*pack.DedupBlockBytes
@@ -77,7 +79,7 @@ func TestStoredIsNamed(t *testing.T) {
 			return nil
 		})
 		if err != nil {
-			t.Fatal(err)
+			rt.Fatal(err)
 		}
 		want := 0
 		for at := range stored {
@@ -86,13 +88,13 @@ func TestStoredIsNamed(t *testing.T) {
 			}
 		}
 		if borrowed != want {
-			t.Errorf("%d blocks are borrowed, %d are stored", borrowed, want)
+			rt.Errorf("%d blocks are borrowed, %d are stored", borrowed, want)
 		}
 		out := make([]byte, size)
 		err = Decode(context.Background(), Packs(packs...), Target{Old: func(ident.VolumeID) View { return nil }, Volumes: []ident.VolumeID{volumeID(1)},
 			Size: func(ident.VolumeID) int64 { return int64(size) }, Emit: func(c Chunk) error { return put(out, c) }})
 		if err != nil || !bytes.Equal(out, content) {
-			t.Errorf("decoded to something else: %v", err)
+			rt.Errorf("decoded to something else: %v", err)
 		}
 	})
 }

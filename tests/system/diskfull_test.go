@@ -119,6 +119,7 @@ func (f *filling) check(what string) {
 	if err := f.history.Check(s, stamp.ProcessDeath()); err != nil {
 		f.t.Fatalf("%s: %v", what, err)
 	}
+	testenv.Progress(f.t, "%s: all acknowledged writes are present", what)
 }
 
 // When the disk under the base is full, writes wait and then fail with ENOSPC, and reads still work. The same process resumes once there is
