@@ -38,8 +38,10 @@ func TestProtectServerTracking(t *testing.T) {
 		r := newServerRig(t, recipe, upSpec(t), "1s")
 		r.createDisk("nvme1n1", nil, 48<<20)
 		r.createDisk("sda", nil, 8<<20)
-		r.boot("-drive", r.drive("nvme1n1"), "-device", "nvme,serial=x,drive=nvme1n1",
-			"-drive", r.drive("sda"), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=sda")
+		r.boot("-drive", r.drive("nvme1n1"), "-drive", r.drive("sda"), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=sda")
+		// Linux 6.12 probes NVMe controllers in parallel, so two that are present at boot get their numbers in either order.
+		r.monitor("device_add nvme,serial=x,drive=nvme1n1")
+		r.sh("until [ -b /dev/nvme1n1 -a -b /dev/sda ]; do sleep 0.1; done")
 		r.sh("mkfs.xfs -q --unsupported /dev/nvme1n1; mkdir /mnt/xfs; mount -o discard /dev/nvme1n1 /mnt/xfs") // the option permits a small one
 		wants(t, r.sh(`weir protect server --check; test -z "$(find /etc /run /sys/fs/bpf -name '*weir*')"`),
 			"works; tested in /mnt/vda1, /mnt/nvme0n1, /mnt/xfs", "The boot disk is not among the protected disks")
