@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/guest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // A server that keeps writing is protected with the command that the gateway prints. Stopping the protection removes the agent.
@@ -74,11 +75,16 @@ func (r *serverRig) freezeWhenBusy() {
 
 	const killFreezer = "kill -9 $(cat /proc/$agent/task/*/children)\n"
 	const frozen = "agent=$(cat /run/agent)\n" + stopInFreeze
-	r.sh(frozen + killAgent + awaitThaw + startAgent)
-	r.sh(frozen + awaitThaw + "kill -CONT $agent")
-	r.sh(frozen + killFreezer + "kill -CONT $agent\n" + awaitThaw)
-	r.sh(frozen + killFreezer + killAgent + "touch /mnt/nvme0n1/blocked & sleep 2; test ! -e /mnt/nvme0n1/blocked\n" +
-		"weir protect server --thaw\n" + awaitThaw + startAgent)
+	for i, interruption := range []string{
+		killAgent + awaitThaw + startAgent,
+		awaitThaw + "kill -CONT $agent",
+		killFreezer + "kill -CONT $agent\n" + awaitThaw,
+		killFreezer + killAgent + "touch /mnt/nvme0n1/blocked & sleep 2; test ! -e /mnt/nvme0n1/blocked\n" +
+			"weir protect server --thaw\n" + awaitThaw + startAgent,
+	} {
+		r.sh(frozen + interruption)
+		testenv.Progress(r.t, "the file systems are thawed after interruption %d", i+1)
+	}
 	r.awaitPoint("interrupted freezes")
 	r.throttle(0, 0)
 	r.sh(killWriter)
