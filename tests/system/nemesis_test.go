@@ -249,7 +249,8 @@ func (n *nemesis) awaitDisks(t *testing.T, ctx context.Context) {
 	waitDisks(t, ctx, n.gateway, "a")
 }
 
-// copiedPoints counts in the nodes' logs, because the status does not say what a joining node lacks.
+// copiedPoints returns how many points the nodes have begun to copy from their peers. It reads their logs, because the status does not
+// say what a joining node lacks.
 func (n *nemesis) copiedPoints() (count int) {
 	for _, node := range n.nodes {
 		log, _ := os.ReadFile(node.Log) // an unreadable log shows no progress

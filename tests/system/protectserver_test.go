@@ -40,7 +40,7 @@ func TestProtectServerTracking(t *testing.T) {
 		r.createDisk("nvme1n1", nil, 48<<20)
 		r.createDisk("sda", nil, 8<<20)
 		r.boot("-drive", r.drive("nvme1n1"), "-drive", r.drive("sda"), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=sda")
-		// Linux 6.12 probes NVMe controllers in parallel, so two that are present at boot get their numbers in either order.
+		// The second NVMe controller is added after the boot, because Linux 6.12 numbers those that it finds at boot in any order.
 		r.monitor("device_add nvme,serial=x,drive=nvme1n1")
 		r.sh("until [ -b /dev/nvme1n1 -a -b /dev/sda ]; do sleep 0.1; done")
 		r.sh("mkfs.xfs -q --unsupported /dev/nvme1n1; mkdir /mnt/xfs; mount -o discard /dev/nvme1n1 /mnt/xfs") // the option permits a small one
