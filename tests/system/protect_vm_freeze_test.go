@@ -27,7 +27,12 @@ func TestFreezeWithoutLibvirt(t *testing.T) {
 	p := &protectedVM{t: t, ctx: ctx, machine: "web", gateway: start(t, ctx, upSpec(t))}
 	root, err := harness.Root()
 	p.must(err)
-	const script = "echo 0 >/proc/sys/vm/dirty_writeback_centisecs\necho cached text >/note\necho note written\n"
+	// Without min_ratio, a disk that has written nothing yet has a dirty threshold of 0, and the kernel soon writes the file.
+	const script = `echo 0 >/proc/sys/vm/dirty_writeback_centisecs
+echo 50 >/sys/block/vda/bdi/min_ratio
+echo cached text >/note
+echo note written
+`
 	p.must(guest.Disk{Script: script}.Build(ctx, filepath.Join(root, "build", "guest"), filepath.Join(dir, "disk")))
 	qemu := exec.Command("qemu-system-x86_64", "-accel", "tcg", "-m", "256", "-nodefaults", "-display", "none", "-vga", "std", "-serial", "file:console",
 		"-qmp", "unix:qmp,server=on,wait=off", "-nic", "user,model=virtio,restrict=on",
