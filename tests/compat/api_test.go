@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/harness/releasetest"
 )
 
 var (
@@ -73,6 +74,11 @@ func TestEveryReleaseIsRecorded(t *testing.T) {
 			if _, err := os.Stat(filepath.Join("../..", fmt.Sprintf(pattern, r.Version))); err != nil {
 				t.Error(err)
 			}
+		}
+	}
+	for _, r := range releasetest.Since("0.4.0") {
+		if _, err := os.Stat("../../appliance/config/testdata/keys-" + r.Version + ".list"); err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -22,6 +22,7 @@ func Releases() []Release {
 		{"0.1.0", "3345a03d3bef14b46c7108522f42c2897c74690a"},
 		{"0.2.0", "aad0d14c61b4a4369c239d75e2d2fe49b4003279"},
 		{"0.3.0", "2dc9edbbd596a4c066df3d1375b53425d577cf0b"},
+		{"0.4.0", "2aa3036f1cabeae75633bf631051f43b9cd945c3"},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -18,9 +19,9 @@ import (
 //
 //weir:full-only
 func TestUpgradePair(t *testing.T) {
-	for _, release := range releasesSince("0.3.0") {
+	for _, release := range releasetest.Since("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {
-			old := releasedBinary(t, release)
+			old := releasetest.Binary(t, release)
 			r := newPairRig(t, "--volume", "v:4M")
 			if r == nil {
 				return
@@ -42,7 +43,7 @@ func TestUpgradePair(t *testing.T) {
 			r.writeBlock(1) // Only the two gateways have this write.
 			r.b.kill()
 			r.a.kill()
-			storeReleased(t, release.Version, "pair", r.dir, "a/data", "b/data", "p1/data", "certs")
+			releasetest.Store(t, release.Version, "pair", r.dir, "a/data", "b/data", "p1/data", "certs")
 
 			replaceProgram(r.provider.Spec, old, weirBinary)
 			r.provider = start(t, r.ctx, r.provider.Spec)
@@ -65,15 +66,15 @@ func TestUpgradePair(t *testing.T) {
 
 // TestReleasedPair opens the directories that TestUpgradePair has stored. Both gateways were killed with a write still unsent.
 func TestReleasedPair(t *testing.T) {
-	for _, release := range releasesSince("0.3.0") {
+	for _, release := range releasetest.Since("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {
 			r := newPairRig(t, "--volume", "v:4M")
 			if r == nil {
 				return
 			}
 			r.erase()
-			unpackReleased(t, release.Version, "pair", r.dir)
-			renewReleased(t, r.dir, "certs/ca", "certs/p1", "a/data/certs", "b/data/certs")
+			releasetest.Unpack(t, release.Version, "pair", r.dir)
+			releasetest.Renew(t, r.dir, "certs/ca", "certs/p1", "a/data/certs", "b/data/certs")
 			r.provider = start(t, r.ctx, r.provider.Spec)
 			r.a.start()
 			r.b.start()

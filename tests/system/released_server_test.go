@@ -8,6 +8,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/tests/guest"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/harness/releasetest"
 )
 
 var releasedServerDisks = []string{"vda", "nvme0n1"}
@@ -17,9 +18,9 @@ var releasedServerDisks = []string{"vda", "nvme0n1"}
 //
 //weir:heavy
 func TestUpgradeProtectedServer(t *testing.T) {
-	for _, release := range releasesSince("0.3.0") {
+	for _, release := range releasetest.Since("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {
-			old, bucket := releasedBinary(t, release), buckettest.StartServer(t)
+			old, bucket := releasetest.Binary(t, release), buckettest.StartServer(t)
 			spec := bucketUpSpec(t, bucket)
 			spec.Binary = old
 			r := newServerRig(t, guest.Default, spec, "1s")
@@ -32,8 +33,8 @@ func TestUpgradeProtectedServer(t *testing.T) {
 			r.weir("snapshot", "create", "db-vda@released")
 			(&cluster{nodes: map[string]*harness.Daemon{"up": r.gateway}}).waitInBucket(t, r.ctx)
 			r.must(r.gateway.Stop())
-			storeReleased(t, release.Version, "server", r.dir, "vda", "nvme0n1", "-C", filepath.Dir(spec.Data), "data")
-			storeReleased(t, release.Version, "bucket", bucket.Folder(), ".")
+			releasetest.Store(t, release.Version, "server", r.dir, "vda", "nvme0n1", "-C", filepath.Dir(spec.Data), "data")
+			releasetest.Store(t, release.Version, "bucket", bucket.Folder(), ".")
 
 			r.gateway.Binary = weirBinary
 			r.gateway = start(t, r.ctx, r.gateway.Spec)
@@ -51,13 +52,13 @@ func TestUpgradeProtectedServer(t *testing.T) {
 // TestReleasedServerAndBucket opens the data directory and the bucket that TestUpgradeProtectedServer has stored, and compares them
 // with the server's disks.
 func TestReleasedServerAndBucket(t *testing.T) {
-	for _, release := range releasesSince("0.3.0") {
+	for _, release := range releasetest.Since("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {
 			ctx, bucket := testContext(t, 5*time.Minute), buckettest.StartServer(t)
 			spec := bucketUpSpec(t, bucket)
 			dir := filepath.Dir(spec.Data)
-			unpackReleased(t, release.Version, "server", dir)
-			unpackReleased(t, release.Version, "bucket", bucket.Folder())
+			releasetest.Unpack(t, release.Version, "server", dir)
+			releasetest.Unpack(t, release.Version, "bucket", bucket.Folder())
 			d := start(t, ctx, spec)
 			wants(t, weir(t, ctx, d, "protect", "show", "db"), "db-vda", "db-nvme0n1")
 			for _, disk := range releasedServerDisks {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/harness/releasetest"
 	"github.com/weirstor/weir/tests/stamp"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -40,7 +41,7 @@ func TestRollingRestart(t *testing.T) {
 func TestRollingUpgrade(t *testing.T) {
 	for _, release := range harness.Releases() {
 		t.Run(release.Version, func(t *testing.T) {
-			old := releasedBinary(t, release)
+			old := releasetest.Binary(t, release)
 			t.Run("old gateway", func(t *testing.T) { rollingUpgrade(t, old, old) })
 			t.Run("new gateway", func(t *testing.T) { rollingUpgrade(t, old, weirBinary) })
 		})

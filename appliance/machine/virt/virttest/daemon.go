@@ -32,7 +32,12 @@ type Daemon struct {
 // Dir returns a temporary directory whose path is short enough for Unix sockets, which those of t.TempDir are not.
 func Dir(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "v")
+	const parentMax = 16 // bytes
+	parent := os.TempDir()
+	if len(parent) > parentMax {
+		parent = "/tmp"
+	}
+	dir, err := os.MkdirTemp(parent, "v")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,8 +77,13 @@ exec unshare --map-user=65534 --map-group=65534 "$@"
 // The settings are further lines for its qemu.conf.
 func Start(t testing.TB, settings ...string) *Daemon {
 	t.Helper()
+	return StartIn(t, Dir(t), settings...)
+}
+
+// StartIn is like Start, but uses an existing directory, which may hold the domains of an earlier daemon. It does not delete it.
+func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
+	t.Helper()
 	testenv.Need(t, libvirtd, "virsh", "qemu-system-x86_64")
-	dir := Dir(t)
 	d := &Daemon{Dir: dir, URI: "qemu+unix:///session?socket=" + filepath.Join(dir, "libvirt", "libvirt-sock")}
 	config := filepath.Join(dir, "c", "libvirt")
 	must(t, os.MkdirAll(config, 0o700))

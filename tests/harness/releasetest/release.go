@@ -1,0 +1,44 @@
+package releasetest
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// Since returns the given release and all later ones.
+func Since(version string) []harness.Release {
+	all := harness.Releases()
+	return all[slices.IndexFunc(all, func(r harness.Release) bool { return r.Version == version }):]
+}
+
+// Binary returns the program of a release. The first call may download modules, so it must be made outside a test network.
+func Binary(t *testing.T, release harness.Release) string {
+	t.Helper()
+	testenv.Need(t, "git", "tar")
+	binary, err := release.Build(t.Context(), buildLog{t})
+	if errors.Is(err, harness.ErrNoHistory) {
+		testenv.Missing(t, "%v", err)
+	}
+	must(t, err)
+	return binary
+}
+
+// buildLog logs the output of the go command as test progress.
+type buildLog struct{ t *testing.T }
+
+func (l buildLog) Write(p []byte) (int, error) {
+	testenv.Progress(l.t, "go build: %s", bytes.TrimSpace(p))
+	return len(p), nil
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
