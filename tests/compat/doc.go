@@ -11,7 +11,13 @@
 //  4. Record the REST API: gzip -9n < admin/openapi.json > admin/testdata/openapi-V.json.gz
 //  5. Copy the first three columns of the table in docs/metrics.md to admin/metrics/testdata/metrics-V.list.
 //  6. List each command with the flags of its help in cmd/weir/testdata/commands-V.list.
-//  7. Record a pair, a protected server and a bucket:
+//  7. Record the configuration keys: go test ./appliance/config -run ReleasedKeys -write-keys V
+//  8. Record a pair, a protected server and a bucket:
 //     go run ./tests/runner -full -run ^TestUpgrade ./tests/system -- -write-released V
-//  8. Set the next version in appliance/version.go and in the Makefile, and start its section in CHANGELOG.md.
+//  9. Record an interrupted restore, a held failback and a bucket with shared objects:
+//     go run ./tests/runner -full -run '^TestReleased(Restore|Failback|SharedBucket)$' ./tests/restore ./tests/system -- -write-released V
+//  10. Set the next version in appliance/version.go and in the Makefile, and start its section in CHANGELOG.md. Add the released commit to
+//     docs/formats/README.md, and update the versions in the examples of docs/guide/upgrade.md and docs/guide/pair.md.
+//
+// The archives of steps 8 and 9 contain the host name, so record them under a neutral one, for example with unshare --uts.
 package compat
