@@ -7,6 +7,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/frontend"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/gateway"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/inspect"
@@ -88,6 +89,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.volumes = volumes.New(p, groups)
 	s.protections = protection.New(groups, s.gateway)
 	s.vms = vms.New(p, s.protections, groups, s.gateway)
+	s.protections.BeforeStop = s.vms.GiveUpAdoption
 
 	s.pointReader = points.NewReader(p, c, groups, s.pins)
 	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)
@@ -103,11 +105,13 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.mover = move.New(groups)
 	s.migrations = migration.New(groups)
 	s.failbackService = restore.NewFailbackService(groups)
-	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones)
-	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines)
+	nodeGate := gate.New("") // at a provider node, all groups share one gate
+	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, nodeGate)
+	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
-	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Plans: s.plans, Clones: s.clones, Groups: groups, Protections: s.protections, VMs: s.vms})
-	s.failovers.Busy, s.plans.Busy, s.machines.Failback = s.failbacks.CheckIdle, s.failbacks.CheckIdle, s.failbacks.OfMachine
+	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Clones: s.clones, Groups: groups, Protections: s.protections, VMs: s.vms})
+	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
+	s.machines.Failback = s.failbacks.OfMachine
 	s.clusterNode.PlanMover = struct {
 		*plans.Service
 		*failbacks.Manager

@@ -16,6 +16,7 @@ import (
 const (
 	ruleOneCopy = "two copies of a machine run without an alert"
 	ruleLoss    = "the status is ok, but a failover would lose more than it states"
+	ruleHeld    = "a command has removed a machine that a held failback needs"
 
 	statusDelay = 4 * time.Second // from a gateway's report to the node's status
 )
@@ -57,6 +58,20 @@ func (s *sites) checkLoss(st api.Status) error {
 	lost := time.Since(s.replaced[mark])
 	if !loss.Known || mark != s.atHome && (lost < 2*statusDelay || loss.Seconds < (lost-statusDelay).Seconds()) {
 		return violated(ruleLoss, "the point has mark %d, and the VM has had another for %v; the status says: %s", mark, lost, loss.Text())
+	}
+	return nil
+}
+
+// checkRefusals tries to remove the machine at both gateways while its failback is held.
+func (s *sites) checkRefusals() error {
+	st, err := s.daemons[node].Client.Status(s.t.Context())
+	if err != nil || !slices.ContainsFunc(st.Failbacks, func(r api.FailbackRun) bool { return r.Stage == api.StageHeld }) {
+		return err
+	}
+	for _, step := range []string{"dr volume delete web-vda --yes", "dr group delete web --yes", "gw1 volume delete web-vda --yes", "gw1 group delete web --yes"} {
+		if out, err := s.do(step); err == nil {
+			return violated(ruleHeld, "%s: %s", step, out)
+		}
 	}
 	return nil
 }
@@ -125,7 +140,8 @@ var (
 		"kill gw1; home destroy web; p1 failover --plan shop --force", "p1 failover --plan shop --force", "p1 failover web@first --force"}
 	whileAway = []string{"home destroy web", "home resume web", "standby destroy web", "p1 failover web --force", "p1 failover --plan shop --force",
 		"gw1 group takeover web", "gw1 group takeover web --force; home start web; home resume web",
-		"home destroy web; gw1 restore web --at first --yes; home start web", "p1 failback --plan shop", "p1 failback --plan shop --cancel", bringHome, bringHome}
+		"home destroy web; gw1 restore web --at first --yes; home start web", "p1 failback --plan shop", "p1 failback --plan shop --cancel",
+		"p1 failback --plan shop --hold; gw1 failback --plan shop --yes", bringHome, bringHome}
 )
 
 // bringHome powers the VM off, because it has no guest that could shut down.
@@ -151,8 +167,17 @@ func TestRandomOperatorOfMachines(t *testing.T) {
 		p1 failover web = web-vda.raw
 		write
 		standby destroy web
-		p1 failback --plan shop
+		p1 failback --plan shop --hold
 		gw1 failback --plan shop --yes
+		kill dr
+		boot dr
+		dr protect stop web ! part of a failback
+		dr volume delete web-vda --yes ~ weir failback --plan shop --cancel
+		gw1 group delete web --yes ! part of a failback
+		p1 failover web ! part of a failback
+		check`)
+	s.must(s.checkRefusals())
+	s.tell(`p1 failback --plan shop
 		home start web
 		p1 machine list ~ web protected gateway gw1
 		p1 status ~ (provider): ok
@@ -174,5 +199,6 @@ func TestRandomOperatorOfMachines(t *testing.T) {
 			testenv.Progress(t, "%3d %s: %v: %.300s", i+1, step, err, out)
 		}
 		s.must(s.check())
+		s.must(s.checkRefusals())
 	}
 }

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,22 +14,29 @@ import (
 // Op is one operation.
 type Op struct {
 	Kind    Kind
-	Subject string // the name of the volume, for an operation on one volume
-	Target  string // the destination group of a move
+	Subject string // the name of the volume, for an operation on one volume; otherwise as its Kind says
+	Target  string // the destination group of a move, or the name of a VM or machine
+	Advice  string // replaces the advice of the row, if the commands depend on the operation's record
 }
 
 // blockedBy reports whether op must not start while other is in progress.
 func (op Op) blockedBy(other Op) bool {
 	r := &table[op.Kind]
-	return other.Kind == DeleteGroup || slices.Contains(r.blockedBy, other.Kind) ||
+	return other.Kind == DeleteGroup || other.Kind == DropGroup || slices.Contains(r.blockedBy, other.Kind) ||
 		op.Subject == other.Subject && slices.Contains(r.blockedBySame, other.Kind)
+}
+
+// Describe says that op is in progress in the named group, and how to wait for it, finish it or cancel it.
+func (op Op) Describe(group string) (state, advice string) {
+	r, fill := &table[op.Kind], strings.NewReplacer("{group}", group, "{subject}", op.Subject, "{target}", op.Target)
+	return fill.Replace(r.state), cmp.Or(op.Advice, fill.Replace(r.advice))
 }
 
 // Refusal returns the error for a request that op, which is in progress in the named group, is in the way of.
 // It wraps api.ErrConflict, and its advice says how to wait for op or cancel it.
 func (op Op) Refusal(group string) error {
-	r, fill := &table[op.Kind], strings.NewReplacer("{group}", group, "{subject}", op.Subject)
-	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, fill.Replace(r.state)), "%s", fill.Replace(r.advice))
+	state, advice := op.Describe(group)
+	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, state), "%s", advice)
 }
 
 // Gate admits the operations of one group. It is safe for concurrent use.
@@ -123,17 +131,24 @@ func (g *Gate) checkRunningLocked(op Op) error {
 }
 
 func (g *Gate) checkStored(op Op) error {
+	if other, found := g.findStored(op.blockedBy); found {
+		return other.Refusal(g.group)
+	}
+	return nil
+}
+
+func (g *Gate) findStored(match func(Op) bool) (Op, bool) {
 	g.mu.Lock()
 	watched := g.watched
 	g.mu.Unlock()
 	for _, unfinished := range watched {
-		for _, other := range unfinished() {
-			if op.blockedBy(other) {
-				return other.Refusal(g.group)
+		for _, op := range unfinished() {
+			if match(op) {
+				return op, true
 			}
 		}
 	}
-	return nil
+	return Op{}, false
 }
 
 func (g *Gate) closedError() error {
@@ -142,10 +157,23 @@ func (g *Gate) closedError() error {
 
 // Running returns a running operation that has the subject and one of the kinds. It does not look at stored state.
 func (g *Gate) Running(subject string, kinds ...Kind) (Op, bool) {
+	return g.findRunning(func(op Op) bool { return op.Subject == subject && slices.Contains(kinds, op.Kind) })
+}
+
+// InProgress returns an operation of one of the kinds. It prefers a running one to one that is only in stored state.
+func (g *Gate) InProgress(kinds ...Kind) (Op, bool) {
+	match := func(op Op) bool { return slices.Contains(kinds, op.Kind) }
+	if op, found := g.findRunning(match); found {
+		return op, true
+	}
+	return g.findStored(match)
+}
+
+func (g *Gate) findRunning(match func(Op) bool) (Op, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.running {
-		if c.op.Subject == subject && slices.Contains(kinds, c.op.Kind) {
+		if match(c.op) {
 			return c.op, true
 		}
 	}

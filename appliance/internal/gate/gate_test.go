@@ -12,24 +12,31 @@ import (
 // pairs has a line for each operation that starts, and a column for each that is in progress, both in the order of the kinds:
 // x is refused, s is refused for the same subject, and a dot is admitted.
 var pairs = map[Kind]string{
-	//              migrate  sites  decide  revert  move  volume  delete, freeze, protect  stored state
-	StartMigration:  "x..     ..     ..      ..      xx    ...     x..                      x...xx..",
-	AbortMigration:  "..x     ..     ..      ..      ..    ...     x..                      .x......",
-	Cutover:         ".xx     ..     xx      x.      ..    xxx     x..                      ...x....",
-	Failover:        "...     s.     ..      ..      ..    ...     x..                      ........",
-	Failback:        "..x     ..     ..      ..      ..    ...     x..                      .x......",
-	Decide:          "..x     ..     ..      ..      ..    ...     x..                      ........",
-	Replace:         "..x     ..     ..      ..      xx    ...     x.x                      .....x.x",
-	Revert:          "..x     ..     ..      x.      x.    ...     x.x                      ......x.",
-	PreviewRevert:   "...     ..     ..      ..      x.    ...     x..                      ......x.",
-	Move:            "x..     .x     xx      xx      ss    ..s     x.x                      x.xx..x.",
-	FinishMove:      "x..     ..     ..      ..      ss    ...     x..                      ........",
-	Import:          "..x     ..     ..      ..      ..    s..     x.x                      ......x.",
-	CreateVolume:    "..x     ..     ..      ..      ..    s..     x.x                      ......x.",
-	ChangeVolume:    "..x     ..     ..      ..      ss    ...     x..                      ....ss..",
-	DeleteGroup:     "x..     .x     ..      x.      xx    x..     x.x                      x.xx.x.x",
-	Freeze:          "..x     ..     ..      ..      ..    ...     x..                      ........",
-	StartProtection: "..x     .x     .x      x.      xx    x..     x..                      ..xxxx..",
+	//              migrate  sites  decide  revert  move  volume  delete, freeze, protect  machine  stored state
+	StartMigration:  "x..     ..     ..      ..      xx    ...     x..                      ......x  x...xx....",
+	AbortMigration:  "..x     ..     ..      ..      ..    ...     x..                      ......x  .x........",
+	Cutover:         ".xx     ..     xx      x.      ..    xxx     x..                      xx.x.xx  ...x....x.",
+	Failover:        "...     s.     ..      ..      ..    ...     x..                      ......x  ..........",
+	Failback:        "..x     ..     ..      ..      ..    ...     x..                      ...x..x  .x........",
+	Decide:          "..x     ..     ..      ..      ..    ...     x..                      ......x  ..........",
+	Replace:         "..x     ..     ..      ..      xx    ...     x.x                      .xxx.xx  .....x.xxx",
+	Revert:          "..x     ..     ..      x.      x.    ...     x.x                      .....xx  ......x...",
+	PreviewRevert:   "...     ..     ..      ..      x.    ...     x..                      ......x  ......x...",
+	Move:            "x..     .x     xx      xx      ss    ..s     x.x                      .....xx  x.xx..x...",
+	FinishMove:      "x..     ..     ..      ..      ss    ...     x..                      ......x  ..........",
+	Import:          "..x     ..     ..      ..      ..    s..     x.x                      .....xx  ......x...",
+	CreateVolume:    "..x     ..     ..      ..      ..    s..     x.x                      .....xx  ......x...",
+	ChangeVolume:    "..x     ..     ..      ..      ss    ...     x..                      .x.x.xx  ....ss..x.",
+	DeleteGroup:     "x..     .x     ..      x.      xx    x..     x.x                      .xxx.xx  x.xx.x.xxx",
+	Freeze:          "..x     ..     ..      ..      ..    ...     x..                      ......x  ..........",
+	StartProtection: "..x     .x     .x      x.      xx    x..     x..                      ......x  ..xxxx....",
+	StopProtection:  "..x     ..     ..      ..      ..    ...     x..                      .x.x..x  ........x.",
+	RestoreMachine:  "..x     ..     .x      ..      ..    ..x     x..                      xx.x.xx  ..........",
+	RestoreCopy:     "...     ..     .x      ..      ..    ...     x..                      ..s...x  ..........",
+	MachineFailback: "...     sx     .x      ..      ..    ..x     x..                      xx....x  ........x.",
+	StartAtStandby:  "...     ..     ..      ..      ..    ...     x..                      ...s..x  ..........",
+	Adoption:        "...     ..     .x      ..      ..    ...     x..                      .x....x  ........x.",
+	DropGroup:       "x..     .x     ..      x.      xx    x..     x.x                      .xx...x  x.xx.x.xxx",
 }
 
 func TestEveryPair(t *testing.T) {
@@ -41,8 +48,8 @@ func TestEveryPair(t *testing.T) {
 		}
 		for other, cell := range cells {
 			for _, stored := range []bool{false, true} {
-				checkPair(t, Op{Kind: kind, Subject: "web"}, Op{Kind: Kind(other), Subject: "web"}, stored, cell != '.')
-				checkPair(t, Op{Kind: kind, Subject: "db"}, Op{Kind: Kind(other), Subject: "web"}, stored, cell == 'x')
+				checkPair(t, Op{Kind: kind, Subject: "web"}, Op{Kind: Kind(other), Subject: "web", Target: "web"}, stored, cell != '.')
+				checkPair(t, Op{Kind: kind, Subject: "db"}, Op{Kind: Kind(other), Subject: "web", Target: "web"}, stored, cell == 'x')
 			}
 		}
 	}
@@ -60,6 +67,9 @@ func checkPair(t *testing.T, op, other Op, stored, refused bool) {
 	} else {
 		_, endOther, _ = g.Begin(t.Context(), other)
 	}
+	if got, _ := g.InProgress(other.Kind); got != other {
+		t.Fatalf("in progress: %+v, want %+v", got, other)
+	}
 	checked := g.Check(op)
 	_, end, err := g.Begin(t.Context(), op)
 	if errors.Is(err, api.ErrConflict) != refused || (checked != nil) != refused {
@@ -72,6 +82,9 @@ func checkPair(t *testing.T, op, other Op, stored, refused bool) {
 		t.Errorf("the refusal does not name %+v and what to do: %+v", other, p)
 	}
 	endOther()
+	if got, found := g.InProgress(op.Kind, other.Kind); found {
+		t.Errorf("%+v is in progress after its end", got)
+	}
 	if _, _, err := g.Begin(t.Context(), op); err != nil {
 		t.Errorf("%+v after the end of %+v: %v", op, other, err)
 	}

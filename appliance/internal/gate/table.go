@@ -22,6 +22,13 @@ const (
 	DeleteGroup
 	Freeze // the freeze and thaw hooks of a consistent snapshot
 	StartProtection
+	StopProtection
+	RestoreMachine  // over its own disks; the subject is the VM's UUID
+	RestoreCopy     // to a new VM, whose UUID is the subject
+	MachineFailback // at the node and both gateways, and also reported from stored state; the subject is the group's UUID
+	StartAtStandby  // at a provider node, a failover or its repetition without force; the subject is the group's UUID
+	Adoption        // also reported from stored state, until the protector runs
+	DropGroup       // the deletion of a machine's outdated copy, which is a step of an adoption or a failback
 
 	// These kinds are only reported from stored state, through Gate.Watch.
 	ActiveMigration
@@ -32,11 +39,13 @@ const (
 	UnfinishedMoveOut // the volume has left, and its old copy is still here
 	MachineCopy       // the volumes are the copy of a machine, even if its protection has ended
 	ActiveProtection
+	UnfinishedRestore // the VM may be half-written
+	UnfinishedCopy    // the new VM may be half-written
 
 	numKinds
 )
 
-// row describes one kind of operation. In the texts, {group} stands for the group's name and {subject} for Op.Subject.
+// row describes one kind of operation. In the texts, {group} stands for the group's name, and {subject} and {target} for the fields of Op.
 type row struct {
 	state  string // completes a refusal of another operation
 	advice string // how to wait for this operation or cancel it
@@ -51,11 +60,16 @@ const (
 	interrupt    = "wait for it to finish, or cancel it by interrupting the command that started it"
 	cancelJob    = interrupt + "; if it runs as a job, find it with: weir job list; then run: weir job cancel JOB"
 	waitForMove  = "the move finishes once both groups can commit, and weir status shows a group that cannot; wait for it with: weir wait {subject}"
+	awaitRestore = "wait for it to finish; the result is reported by: weir events"
 	moveInFlight = "volume {subject} is moving between groups"
 )
 
+// needGroup lists the operations during which a group is neither deleted nor dropped.
+var needGroup = []Kind{StartMigration, ActiveMigration, Failback, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveOut, Import,
+	StartProtection, ActiveProtection, RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy}
+
 // table is the conflict table. It is not symmetric: a cutover may start during a freeze, because it waits for the thaw hook, but a
-// freeze may not start during a cutover. DeleteGroup blocks every kind without being listed.
+// freeze may not start during a cutover. DeleteGroup and DropGroup block every kind without being listed.
 var table = [numKinds]row{
 	StartMigration: {
 		state: "a migration of group {group} is being started", advice: retrySoon,
@@ -67,7 +81,8 @@ var table = [numKinds]row{
 	},
 	Cutover: {
 		state: "a cutover of group {group} is running", advice: cancelJob, stopOnClose: true,
-		blockedBy: []Kind{Cutover, AbortMigration, Decide, Replace, Revert, UnfinishedRevert, Import, CreateVolume, ChangeVolume},
+		blockedBy: []Kind{Cutover, AbortMigration, Decide, Replace, Revert, UnfinishedRevert, Import, CreateVolume, ChangeVolume,
+			StopProtection, RestoreMachine, UnfinishedRestore, MachineFailback, Adoption},
 	},
 	Failover: {
 		state: "a failover of group {subject} is running", advice: interrupt,
@@ -76,7 +91,7 @@ var table = [numKinds]row{
 	Failback: {
 		state:     "a failback of group {group} is in progress",
 		advice:    "wait for it with: weir migrate failback {group}; or cancel it with: weir migrate failback {group} --stop",
-		blockedBy: []Kind{Cutover, StoppedCutover},
+		blockedBy: []Kind{Cutover, StoppedCutover, MachineFailback},
 	},
 	Decide: {
 		state: "a restore, takeover or overwrite of group {group} is being started", advice: retrySoon,
@@ -84,11 +99,12 @@ var table = [numKinds]row{
 	},
 	Replace: {
 		state: "a restore over group {group} is being started", advice: retrySoon,
-		blockedBy: []Kind{Cutover, Move, FinishMove, UnfinishedMoveOut, StartProtection, ActiveProtection},
+		blockedBy: []Kind{Cutover, Move, FinishMove, UnfinishedMoveOut, StartProtection, ActiveProtection,
+			RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy, MachineFailback, Adoption},
 	},
 	Revert: {
 		state: "a revert in group {group} is running", advice: interrupt,
-		blockedBy: []Kind{Cutover, Revert, Move, StartProtection, MachineCopy},
+		blockedBy: []Kind{Cutover, Revert, Move, StartProtection, MachineCopy, Adoption},
 	},
 	PreviewRevert: {
 		state: "a dry run of a revert in group {group} is running", advice: interrupt,
@@ -97,7 +113,7 @@ var table = [numKinds]row{
 	Move: {
 		state: moveInFlight, advice: interrupt, stopOnClose: true,
 		blockedBy: []Kind{StartMigration, ActiveMigration, Failback, Decide, Replace, PendingDecision, Revert, PreviewRevert, UnfinishedRevert,
-			StartProtection, MachineCopy},
+			StartProtection, MachineCopy, Adoption},
 		blockedBySame: []Kind{Move, FinishMove, ChangeVolume},
 	},
 	FinishMove: {
@@ -107,23 +123,22 @@ var table = [numKinds]row{
 	},
 	Import: {
 		state: "volume {subject} is being imported into group {group}", advice: cancelJob, stopOnClose: true,
-		blockedBy:     []Kind{Cutover, StartProtection, MachineCopy},
+		blockedBy:     []Kind{Cutover, StartProtection, MachineCopy, Adoption},
 		blockedBySame: []Kind{Import},
 	},
 	CreateVolume: {
 		state: "volume {subject} is being created in group {group}", advice: retrySoon,
-		blockedBy:     []Kind{Cutover, StartProtection, MachineCopy},
+		blockedBy:     []Kind{Cutover, StartProtection, MachineCopy, Adoption},
 		blockedBySame: []Kind{Import},
 	},
 	ChangeVolume: {
 		state: "volume {subject} is being resized or deleted", advice: retrySoon,
-		blockedBy:     []Kind{Cutover},
+		blockedBy:     []Kind{Cutover, RestoreMachine, UnfinishedRestore, MachineFailback, Adoption},
 		blockedBySame: []Kind{Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut},
 	},
 	DeleteGroup: {
 		state: "group {group} is being deleted", advice: "check the result with: weir group list",
-		blockedBy: []Kind{StartMigration, ActiveMigration, Failback, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveOut, Import,
-			StartProtection, ActiveProtection},
+		blockedBy: append([]Kind{MachineFailback, Adoption}, needGroup...),
 	},
 	Freeze: {
 		state: "a consistent snapshot of group {group} is being taken", advice: retrySoon,
@@ -133,6 +148,34 @@ var table = [numKinds]row{
 		state: "protection of machine {group} is being started", advice: retrySoon,
 		blockedBy: []Kind{Cutover, Failback, Replace, PendingDecision, Revert, UnfinishedRevert, Move, FinishMove, UnfinishedMoveIn, UnfinishedMoveOut, Import},
 	},
+	StopProtection: {
+		state: "protection of machine {group} is being stopped", advice: retrySoon,
+		blockedBy: []Kind{Cutover, RestoreMachine, UnfinishedRestore, MachineFailback},
+	},
+	RestoreMachine: {
+		state: "machine {group} is being restored", advice: awaitRestore, stopOnClose: true,
+		blockedBy: []Kind{Cutover, Replace, ChangeVolume, StopProtection, RestoreMachine, MachineFailback, Adoption},
+	},
+	RestoreCopy: {
+		state: "machine {group} is being restored as VM {target}", advice: awaitRestore, stopOnClose: true,
+		blockedBy:     []Kind{Replace},
+		blockedBySame: []Kind{RestoreCopy},
+	},
+	MachineFailback: {
+		state: "machine {target} is part of a failback", advice: retrySoon,
+		blockedBy:     []Kind{Failback, Replace, ChangeVolume, StopProtection, RestoreMachine, UnfinishedRestore},
+		blockedBySame: []Kind{Failover},
+	},
+	StartAtStandby: {
+		state: "the machine of group {subject} is being started at the standby site", advice: retrySoon,
+		blockedBySame: []Kind{MachineFailback},
+	},
+	Adoption: {
+		state:     "machine {group} is being adopted",
+		advice:    "wait for that, and look for obstacles with: weir status; or give it up with: weir protect stop {group}",
+		blockedBy: []Kind{Replace, RestoreMachine, UnfinishedRestore},
+	},
+	DropGroup: {state: "the outdated copy of machine {group} is being deleted", advice: retrySoon, blockedBy: needGroup},
 
 	ActiveMigration: {
 		state:  "a migration of group {group} is active",
@@ -156,5 +199,7 @@ var table = [numKinds]row{
 		state:  "group {group} is the copy of a protected machine, and only the machine's protector may change it",
 		advice: "to use the data, clone or export a recovery point, or fail over",
 	},
-	ActiveProtection: {state: "machine {group} is protected", advice: "stop that first with: weir protect stop {group}"},
+	ActiveProtection:  {state: "machine {group} is protected", advice: "stop that first with: weir protect stop {group}"},
+	UnfinishedRestore: {state: "the restore of machine {group} is not complete, and a half-written VM cannot start", advice: awaitRestore},
+	UnfinishedCopy:    {state: "the restore of machine {group} as VM {target} is not complete", advice: awaitRestore},
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
@@ -64,5 +65,5 @@ func (gw *Gateway) DropGroup(ctx context.Context, name string, keep bool) error 
 	if there, err := daemon.Exists(entry.Home.Dir()); err == nil && !there {
 		keep = false
 	}
-	return gw.remove(ctx, entry, was, keep)
+	return gw.remove(ctx, entry, was, gate.DropGroup, keep)
 }

@@ -44,12 +44,12 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 		return apierr.ErrStopping
 	}
 	defer gw.working.Done()
-	return gw.remove(ctx, entry, was, true)
+	return gw.remove(ctx, entry, was, gate.DeleteGroup, true)
 }
 
 // remove closes and deletes a group. With keep, a directory that may have volumes is only renamed.
-func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.EntryState, keep bool) error {
-	if err := gw.recordDeletion(entry, was, keep); err != nil {
+func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.EntryState, kind gate.Kind, keep bool) error {
+	if err := gw.recordDeletion(entry, was, kind, keep); err != nil {
 		return err
 	}
 	if g := was.Group; g != nil {
@@ -94,7 +94,7 @@ func lastCommit(ctx context.Context, g *group.Group) error {
 }
 
 // recordDeletion is the point of no return.
-func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, keep bool) error {
+func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kind gate.Kind, keep bool) error {
 	defer gw.groups.BeginChange()()
 	if entry.Current() != was {
 		return fmt.Errorf("%w: group %s has just been reopened", api.ErrConflict, entry.Name)
@@ -104,7 +104,7 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kee
 		d.Aside = group.BranchName(entry.Name, time.Now())
 	}
 	if g := was.Group; g != nil {
-		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: gate.DeleteGroup})
+		_, end, err := g.Gate.Begin(gw.life, gate.Op{Kind: kind})
 		if err != nil {
 			return err
 		}

@@ -27,6 +27,7 @@ type Gateway struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
 	groups  *group.Set
+	watched []func(*group.Group) []gate.Op
 
 	life     context.Context // ends when the gateway stops
 	endLife  context.CancelFunc
@@ -38,7 +39,13 @@ type Gateway struct {
 func New(groups *group.Set, shared *group.Shared) *Gateway {
 	gw := &Gateway{shared: shared, proc: shared.Proc, cluster: shared.Cluster, groups: groups}
 	shared.Owner = gw
+	gw.Watch(groups.UnfinishedMoves)
 	return gw
+}
+
+// Watch has the gate of every group watch operations whose records are kept outside the group. It must be called before Start.
+func (gw *Gateway) Watch(unfinished ...func(*group.Group) []gate.Op) {
+	gw.watched = append(gw.watched, unfinished...)
 }
 
 // Start opens the groups. A group that fails to open does not affect the others. Start fails only if no group opens,
@@ -111,7 +118,9 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	daemon.InParallel(len(entries), func(i int) {
 		g := groups[i]
 		if errs[i] == nil {
-			g.Gate.Watch(func() []gate.Op { return gw.groups.UnfinishedMoves(g) })
+			for _, unfinished := range gw.watched {
+				g.Gate.Watch(func() []gate.Op { return unfinished(g) })
+			}
 			errs[i] = protection.Resume(g)
 		}
 		if errs[i] == nil && g.Path.NeedsRounds() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
@@ -19,6 +20,9 @@ import (
 type Service struct {
 	groups  Groups
 	creator GroupCreator
+
+	// BeforeStop ends the work that would start the protection of a machine again. It must be set before the first request.
+	BeforeStop func(ctx context.Context, machine string) error
 }
 
 var _ protect.Target = (*Service)(nil)
@@ -28,6 +32,7 @@ type Groups interface {
 	All() []*group.Entry
 	volumeNames
 	Entry(name string) (*group.Entry, error)
+	Find(name string) (*group.Group, error)
 	Up() error
 }
 
@@ -215,15 +220,32 @@ func (s *Service) PauseProtection(ctx context.Context, name string, in api.Prote
 
 // StopProtection implements admin.Protections.
 func (s *Service) StopProtection(ctx context.Context, name string) (api.Protection, error) {
+	if err := s.BeforeStop(ctx, name); err != nil {
+		return api.Protection{}, err
+	}
 	m, err := s.find(name)
-	if err == nil {
-		err = m.stop()
+	if err == nil && !m.describe().Ended() {
+		err = s.stop(ctx, name)
 	}
 	if err != nil {
 		return api.Protection{}, err
 	}
 	m.awaitRemoval(ctx)
 	return m.describe(), nil
+}
+
+// stop ends a protection, unless an operation needs it.
+func (s *Service) stop(ctx context.Context, name string) error {
+	g, err := s.groups.Find(name)
+	if err != nil {
+		return err
+	}
+	_, end, err := g.Gate.Begin(ctx, gate.Op{Kind: gate.StopProtection})
+	if err != nil {
+		return err
+	}
+	defer end()
+	return of(g).stop()
 }
 
 // Report implements protect.Target.

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
@@ -124,6 +125,13 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 		return fmt.Errorf("%w: this gateway protects another VM as machine %s", api.ErrConflict, machine)
 	case other != "" && other != machine:
 		return fmt.Errorf("%w: VM %s is already protected as machine %s", api.ErrConflict, in.VM.Name, other)
+	}
+	if open, err := s.groups.Find(machine); err == nil {
+		_, end, err := open.Gate.Begin(ctx, gate.Op{Kind: gate.Adoption})
+		if err != nil {
+			return err
+		}
+		defer end()
 	}
 	a := &adoption{Adoption: in, UUID: c.UUID, Replace: s.held(g) == nil, Settings: s.inheritedSettings(g)}
 	a.Holder, _ = rpc.ToUUID(g.GetGateway()) // zero if there is none
@@ -300,6 +308,39 @@ func (s *Service) endAdoption(machine string) error {
 	delete(s.adoptions, machine)
 	s.scheduleScan()
 	return nil
+}
+
+// Adopting reports an unfinished adoption to the gate of g. It reads the record, because callers of the gate may hold mu. The outdated
+// copy that an adoption replaces is not affected, so that an operator can delete it.
+func (s *Service) Adopting(g *group.Group) []gate.Op {
+	var a adoption
+	file := s.file(g.Name, adoptionName)
+	if object, err := file.Read(); err != nil || file.Decode(object, &a) != nil || a.Replace {
+		return nil
+	}
+	return []gate.Op{{Kind: gate.Adoption}}
+}
+
+// GiveUpAdoption ends the adoption of an open group, if there is one, even if its VM no longer exists. The machine then waits for
+// rounds, and its protection can be stopped.
+func (s *Service) GiveUpAdoption(ctx context.Context, machine string) error {
+	g, _ := s.groups.Find(machine) // the stop reports the error
+	if g == nil || s.Adopting(g) == nil {
+		return nil
+	}
+	return s.locked(func() error {
+		a := s.adoptions[g.Name]
+		if err := g.Gate.Check(gate.Op{Kind: gate.StopProtection}); err != nil || a == nil {
+			return err
+		}
+		if _, err := s.protections.StartProtection(ctx, g.Name, startOf(a.VM)); err != nil {
+			return err
+		}
+		if err := s.protections.InheritSuspect(ctx, g.Name); err != nil {
+			return err
+		}
+		return s.endAdoption(g.Name)
+	})
 }
 
 // hasUnsent reports whether this gateway's copy of a machine may have data that the cluster lacks. An open round does not count.

@@ -72,6 +72,19 @@ func (a *Agent) Runs() (_ []api.FailbackRun, current bool) {
 	return a.state.Runs, a.fetched.After(a.changed) && time.Since(a.fetched) < 2*pollActive
 }
 
+// Find returns a failback as of the latest exchange, or the zero value if that did not list it. Such a failback counts as over only if
+// there has been an exchange since the start and the latest Retry.
+func (a *Agent) Find(id string) (_ api.FailbackRun, over bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, r := range a.state.Runs {
+		if r.ID == id {
+			return r, !r.Ended.IsZero()
+		}
+	}
+	return api.FailbackRun{}, a.fetched.After(a.changed)
+}
+
 // Retry makes the agent fetch its orders, and repeat its failed tasks, without delay. Runs reports that it is outdated until then.
 func (a *Agent) Retry() {
 	a.mu.Lock()

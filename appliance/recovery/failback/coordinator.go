@@ -192,17 +192,13 @@ func (all records) checkIdle(group string) error {
 	if r == nil {
 		return nil
 	}
-	advice := api.Step("wait for its end, or cancel it", r.Command()+" --cancel")
-	if !r.Switched.IsZero() || r.Canceled != "" {
-		advice = api.Step("wait for its end; only if one of its hosts is lost, give it up", r.Command()+" --cancel --force")
-	}
-	return api.Advise(fmt.Errorf("%w: machine %s is part of the failback of %s", api.ErrConflict, r.machine(group).Name, r.Title()), "%s", advice)
+	return api.Advise(fmt.Errorf("%w: machine %s is part of the failback of %s", api.ErrConflict, r.machine(group).Name, r.Title()), "%s", HowToEnd(r.FailbackScope, r.stage()))
 }
 
-// CheckIdle returns an error if this node knows of an unfinished failback of a group's machine.
-func (c *Coordinator) CheckIdle(group string) error {
+// Runs returns the failbacks that this node knows of. It needs no leader.
+func (c *Coordinator) Runs() []api.FailbackRun {
 	all, _ := decode(c.Store.Cached()) // a record that cannot be read gives no orders, and must not prevent a failover
-	return all.checkIdle(group)
+	return all.state(Caller{Node: true}).Runs
 }
 
 // Abandon ends a failback at any stage, and leaves its machines as they are.

@@ -33,6 +33,14 @@ func (r *Record) stage() string {
 	return api.StageCopying
 }
 
+// HowToEnd returns the advice for an operator whom an unfinished failback is holding up.
+func HowToEnd(scope api.FailbackScope, stage string) string {
+	if stage == api.StageCanceling || stage == api.StageStarting || stage == api.StageCleaning {
+		return api.Step("wait for its end; only if one of its hosts is lost, give it up at a provider node", scope.Command()+" --cancel --force")
+	}
+	return api.Step("wait for its end, or cancel it", scope.Command()+" --cancel")
+}
+
 // unauthorized returns the gateways at which an administrator has yet to run the command.
 func (r *Record) unauthorized() (gateways []string) {
 	for _, m := range r.Machines {

@@ -87,10 +87,10 @@ func TestNextCommand(t *testing.T) {
 		s.locked(func() { s.lost["gw1"] = true })
 		s.begin("", shop)
 		s.expectWaiting(api.StageCopying, "")
-		s.expect(s.coordinator.CheckIdle("db") != nil, "db counts as idle")
+		s.expect(s.coordinator.Runs()[0].Ended.IsZero(), "the failback counts as ended")
 		s.locked(func() { s.lost["gw1"] = false })
 		run := s.awaitEnd()
-		s.expect(run.Stage == api.StageDone && slices.Equal(run.Machines[0].Unsent.Files, []string{"first"}) && s.coordinator.CheckIdle("db") == nil, "%+v", run)
+		s.expect(run.Stage == api.StageDone && slices.Equal(run.Machines[0].Unsent.Files, []string{"first"}) && !s.coordinator.Runs()[0].Ended.IsZero(), "%+v", run)
 	})
 }
 

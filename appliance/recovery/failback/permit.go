@@ -59,6 +59,9 @@ type Permits interface {
 	Store(p Permit) error
 }
 
+// Open reports whether p still allows a change of its VM.
+func (p Permit) Open() bool { return p.Failback != "" && p.Phase != ended }
+
 func (p Permit) covers(o Order) bool {
 	return p.Failback != "" && p.Failback == o.Failback && p.Role == o.Role
 }

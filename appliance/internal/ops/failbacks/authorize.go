@@ -63,6 +63,7 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 	case in.Authorize != confirmation:
 		return run, api.Advise(fmt.Errorf("%w: nothing was authorized, because the effects of the failback have changed", api.ErrConflict), "repeat the command")
 	}
+	s.agent.Retry() // the agent may not know this failback yet, and the gate must not take it for an ended one
 	var report failback.Report
 	for _, p := range proposals {
 		if err := s.gateway.Permit(p.order, p.Domain); err != nil {

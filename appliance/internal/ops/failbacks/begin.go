@@ -36,6 +36,11 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		if notes, err = addMachines(r, st, order, in.FailbackScope); err != nil {
 			return nil, err
 		}
+		for _, m := range r.Machines {
+			if err := s.c.Gate.Check(operation(m.Group, m.Name, "")); err != nil {
+				return nil, err
+			}
+		}
 		return r, replaceHomes(r, st, in.To)
 	})
 	if err != nil {

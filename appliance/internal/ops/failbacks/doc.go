@@ -6,4 +6,5 @@
 //	authorize.go  a gateway lists the effects on its host, and stores the permits
 //	images.go     the home gateway's tasks
 //	guests.go     the tasks of the gateway at the standby site
+//	conflicts.go  reports unfinished failbacks to the gates
 package failbacks

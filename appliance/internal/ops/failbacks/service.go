@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/protect/vm"
@@ -28,6 +29,7 @@ type Components struct {
 	Pins    *cluster.Pinner
 
 	// At a node:
+	Gate  *gate.Gate // shared with the failovers of all groups
 	Plans interface {
 		StartOrder(ctx context.Context, plan string) ([]api.RunMachine, error)
 		CheckPlan(ctx context.Context, plan string) (api.PlanStatus, error)
@@ -65,10 +67,11 @@ type Manager struct {
 // New returns a Manager that does no task until Start.
 func New(c Components) *Manager {
 	s := &Manager{c: c, coordinator: &failback.Coordinator{Store: raftStore{c.Cluster}, Event: c.Proc.Event},
-		gateway: &failback.Gateway{Permits: permitFiles{c.Proc}, Images: &images{Components: c, unpin: map[string]func(){}}, Guests: guests{c}}}
+		gateway: &failback.Gateway{Permits: permitFiles{c}, Images: &images{Components: c, unpin: map[string]func(){}}, Guests: guests{c}}}
 	execute := s.gateway.Execute
 	if s.atNode() {
 		execute = nodeTasks{c}.execute
+		c.Gate.Watch(s.unfinishedAtNode)
 	}
 	s.agent = failback.NewAgent(s.exchange, func(ctx context.Context, o failback.Order, report func(api.Progress)) (failback.Result, error) {
 		result, err := execute(ctx, o, report)
@@ -203,9 +206,6 @@ func (s *Manager) CancelFailback(ctx context.Context, in api.FailbackCancel) (ap
 	}
 	return run, err
 }
-
-// CheckIdle returns an error if a group's machine is part of an unfinished failback. It is for a node.
-func (s *Manager) CheckIdle(groupID string) error { return s.coordinator.CheckIdle(groupID) }
 
 func groupID(text string) (ident.GroupID, error) {
 	id, err := ident.ParseUUID(text)

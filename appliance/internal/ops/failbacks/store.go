@@ -86,10 +86,21 @@ func store[R failback.Permit | imageRecord](p *daemon.Process, group, name strin
 }
 
 // permitFiles is the failback.Permits of a gateway.
-type permitFiles struct{ proc *daemon.Process }
+type permitFiles struct{ Components }
 
 func (f permitFiles) Load(group string) (failback.Permit, error) {
-	return load[failback.Permit](f.proc, group, permitFile)
+	return load[failback.Permit](f.Proc, group, permitFile)
 }
 
-func (f permitFiles) Store(p failback.Permit) error { return store(f.proc, p.Group, permitFile, p) }
+// Store passes the group's gate with the first permit of a failback. A replacement host has no group yet.
+func (f permitFiles) Store(p failback.Permit) error {
+	earlier, _ := f.Load(p.Group) // a damaged permit is replaced
+	if g, err := f.Groups.Find(p.Group); err == nil && earlier.Failback != p.Failback {
+		_, end, err := g.Gate.Begin(context.Background(), operation(p.Group, p.Machine, ""))
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
+	return store(f.Proc, p.Group, permitFile, p)
+}

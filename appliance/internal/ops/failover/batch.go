@@ -209,10 +209,10 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 }
 
 func (s *Coordinator) checkIdle(f *failover) error {
-	if s.Busy == nil || f.in.Force {
+	if f.in.Force {
 		return nil
 	}
-	return s.Busy(f.plan.ID)
+	return s.gate.Check(gate.Op{Kind: gate.StartAtStandby, Subject: f.plan.ID})
 }
 
 // pending returns the failovers that are not settled.

@@ -38,14 +38,11 @@ type Coordinator struct {
 	clones  Clones
 	gate    *gate.Gate // shared by all groups
 	space   func(path string) reserve.Space
-
-	// Busy returns why the machine of a group must not be failed over without force. It is set before the start, and may be nil.
-	Busy func(groupID string) error
 }
 
 // New returns the failover service of a provider node.
-func New(p *daemon.Process, c Cluster, clones Clones) *Coordinator {
-	return &Coordinator{proc: p, cluster: c, clones: clones, gate: gate.New(""), space: reserve.Measure}
+func New(p *daemon.Process, c Cluster, clones Clones, operations *gate.Gate) *Coordinator {
+	return &Coordinator{proc: p, cluster: c, clones: clones, gate: operations, space: reserve.Measure}
 }
 
 // failover is one attempt to fail a group over to its standby disks. Every step can be repeated, so the next attempt finishes an

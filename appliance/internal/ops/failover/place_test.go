@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -10,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -57,8 +58,10 @@ func TestOneLiveCopy(t *testing.T) {
 		s.succeeds(request{Without: []string{"log"}}, "fence shop", "detach db")
 	})
 	scenario(t, "during a failback", func(s *fakeSite) {
-		s.Busy = func(string) error { return errors.New("it is returning") }
-		s.refuses(request{}, "returning")
+		failback := gate.Op{Kind: gate.MachineFailback, Subject: describe.UUID(s.shop.GetGroup()), Target: "shop"}
+		s.gate.Watch(func() []gate.Op { return []gate.Op{failback} })
+		s.refuses(request{}, "part of a failback")
+		s.succeeds(request{Force: true})
 	})
 }
 

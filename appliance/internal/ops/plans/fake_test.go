@@ -21,6 +21,7 @@ import (
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
@@ -67,7 +68,7 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 				Config: config.Config{Data: dir, Hypervisors: map[string]config.Hypervisor{"kvm1": {Libvirt: "qemu:///session?socket=" + filepath.Join(dir, "none")}}}}
 			proc.SetPhase(api.HealthOK)
 			proc.SetAddresses(func(a *api.Addresses) { a.NBDListeners = "listening" })
-			s.service = New(proc, s, s, s, s)
+			s.service = New(proc, s, s, s, s, gate.New(""))
 			s.service.hypervisors, s.service.space = s, func(string) reserve.Space { return s.space }
 			s.db, s.web = s.addGroup("db"), s.addGroup("web")
 			s.must(s.set("shop", shopFile))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
@@ -147,10 +148,8 @@ func (s *Service) withdrawResults(ctx context.Context, r *runRecord, groups grou
 		switch g := groups[m.GroupID]; {
 		case !succeeded(m.Result):
 		case r.Terms[m.GroupID] == leftAt(g) && slices.Contains(off, m.GroupID):
-			if s.Busy != nil && !force {
-				if err := s.Busy(m.GroupID); err != nil {
-					return err
-				}
+			if err := s.gate.Check(gate.Op{Kind: gate.StartAtStandby, Subject: m.GroupID}); err != nil && !force {
+				return err
 			}
 			if m.Result = api.ResultFailed; !slices.Contains(r.Restarted, m.GroupID) {
 				r.Restarted = append(r.Restarted, m.GroupID)

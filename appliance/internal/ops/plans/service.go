@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
@@ -44,12 +45,11 @@ type Service struct {
 	clones      Clones
 	failovers   Failovers
 	machines    Machines
+	gate        *gate.Gate // shared by all groups
 	store       store
 	hypervisors hypervisorChecker
 	space       func(path string) reserve.Space
 
-	// Busy returns why the machine of a group must not be restarted without force. It is set before Start, and may be nil.
-	Busy func(groupID string) error
 	// MissingRule returns the host that the access rules of a volume must admit for a drill, or "". It is set before Start, and may be nil.
 	MissingRule func(group, volume ident.UUID, machine bool) string
 
@@ -59,8 +59,8 @@ type Service struct {
 }
 
 // New returns a Service that executes no run until Start.
-func New(p *daemon.Process, c Cluster, clones Clones, failovers Failovers, machines Machines) *Service {
-	s := &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, store: store{cluster: c}, wake: make(chan struct{}, 1)}
+func New(p *daemon.Process, c Cluster, clones Clones, failovers Failovers, machines Machines, operations *gate.Gate) *Service {
+	s := &Service{proc: p, cluster: c, clones: clones, failovers: failovers, machines: machines, gate: operations, store: store{cluster: c}, wake: make(chan struct{}, 1)}
 	s.hypervisors, s.space = s.engine(nil), reserve.Measure
 	return s
 }

@@ -9,6 +9,8 @@
 //  4. The record is marked as written, the guard is removed, and the request returns.
 //  5. A round copies the restored disks, without sending them again or raising the ransomware alert. Then the record is removed.
 //
+// Until the guard is removed, the group's gate refuses the operations after which the restore could not be finished.
+//
 // A rescue system writes the disks of a server itself, so the gateway only names the undo snapshot and does step 5.
 //
 // A worker continues from the record after an interruption or a restart. It writes only to a VM that has the guard, or whose images are

@@ -3,8 +3,11 @@ package restoremachine
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
@@ -38,10 +41,30 @@ func (r record) command(point string) string {
 	return shell.Join("weir", "restore", r.Machine, "--at", point, "--as", r.Target.Name)
 }
 
+// advice lists the ways to end an interrupted restore. finish introduces the first one.
+func (r record) advice(finish string) string {
+	steps := []string{api.Step(finish, r.command(r.end()))}
+	if r.Undo != "" {
+		steps = append(steps, api.Step("to return to the state before it", r.command(r.Undo)))
+	}
+	giveUp := shell.Join("virsh", "--connect", r.Target.Libvirt, "undefine", r.Target.Name, "--keep-nvram")
+	return api.Steps(append(steps, api.Step("a restore to any other point also ends it; to give the VM up instead", giveUp))...)
+}
+
 func (s *Service) dir() string { return filepath.Join(s.proc.Config.Data, "restores") }
 
 func (s *Service) file(uuid string) recordfile.File {
 	return recordfile.File(filepath.Join(s.dir(), uuid+".json"))
+}
+
+// recorded returns the UUIDs of the domains that have a record.
+func (s *Service) recorded() []string {
+	names, _ := s.proc.Files.FS().List(s.dir()) // it exists only after a restore
+	for i, name := range names {
+		names[i], _, _ = strings.Cut(filepath.Base(name), ".")
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // read returns the record of a domain, or the zero record with an error.
@@ -57,6 +80,7 @@ func (s *Service) read(uuid string) (r record, err error) {
 }
 
 func (s *Service) store(r record) error {
+	s.released.Delete(r.Target.UUID)
 	err := s.proc.Files.MkdirAll(s.dir())
 	if err == nil {
 		err = s.file(r.Target.UUID).Write(s.proc.Files, r)

@@ -136,7 +136,7 @@ func (m machine) bytesToWrite(ctx context.Context, v *rpc.VolumeState, newest *r
 }
 
 func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Progress)) error {
-	ctx, end, err := s.begin(ctx, q.record)
+	ctx, end, err := s.begin(ctx, q.machine.group, q.record)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (s *Service) expectRescued(ctx context.Context, m machine) error {
 		return err
 	}
 	r := record{Machine: m.group.Name, Target: vmrestore.Target{UUID: hex.EncodeToString(point.Group.UUID[:]), Name: m.group.Name}, Point: point, Number: m.info.GetNumber()}
-	_, end, err := s.begin(ctx, r)
+	_, end, err := s.begin(ctx, m.group, r)
 	if err != nil {
 		return err
 	}

@@ -3,15 +3,13 @@ package restoremachine
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
@@ -43,16 +41,10 @@ type Service struct {
 	vms         VMs
 	names       PointNames
 
-	mu      sync.Mutex
-	tasks   map[string]*task // by the domain's UUID; nil before Start and after the gateway has stopped
-	running sync.WaitGroup
-}
+	released sync.Map // the UUIDs of the domains whose record remains only for the next round
 
-// task has the exclusive right to restore a domain, and to change its record.
-type task struct {
-	worker bool // it is not a request, and so yields to one
-	cancel context.CancelFunc
-	done   chan struct{}
+	mu      sync.Mutex        // a worker never takes it
+	workers map[string]func() // stops the worker of a domain, by UUID; nil before Start and after the gateway has stopped
 }
 
 // New returns a service that refuses to restore until Start.
@@ -64,64 +56,87 @@ func New(p *daemon.Process, groups *group.Set, pins *cluster.Pinner, protections
 func (s *Service) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tasks = map[string]*task{}
+	s.workers = map[string]func(){}
 	s.proc.Closers.Add("restores of machines", s.close)
-	names, _ := s.proc.Files.FS().List(s.dir()) // it exists only after a restore
-	for i, name := range names {
-		names[i], _, _ = strings.Cut(filepath.Base(name), ".")
-	}
-	slices.Sort(names)
-	for _, uuid := range slices.Compact(names) {
+	for _, uuid := range s.recorded() {
 		s.startWorkerLocked(uuid)
 	}
 }
 
 func (s *Service) close() error {
 	s.mu.Lock()
-	for _, t := range s.tasks {
-		t.cancel()
+	defer s.mu.Unlock()
+	for _, stop := range s.workers {
+		stop()
 	}
-	s.tasks = nil
-	s.mu.Unlock()
-	s.running.Wait()
+	s.workers = nil
 	return nil
 }
 
 func (s *Service) startWorkerLocked(uuid string) {
 	ctx, cancel := context.WithCancel(context.Background())
-	t := &task{worker: true, cancel: cancel, done: make(chan struct{})}
-	s.tasks[uuid] = t
-	s.running.Go(func() {
-		defer close(t.done)
-		defer cancel()
-		s.work(ctx, uuid)
-	})
+	var worker sync.WaitGroup
+	worker.Go(func() { s.work(ctx, uuid) })
+	s.workers[uuid] = func() {
+		cancel()
+		worker.Wait()
+	}
 }
 
-// begin gives a request the task for a domain. Its end passes the task on to a worker, which does whatever the record still requires.
-func (s *Service) begin(ctx context.Context, r record) (_ context.Context, end func(), err error) {
+// begin admits a request at the gate of g, and stops the worker of its domain. Its end starts another worker, which does whatever the
+// record still requires.
+func (s *Service) begin(ctx context.Context, g *group.Group, r record) (_ context.Context, end func(), err error) {
 	uuid := r.Target.UUID
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch t := s.tasks[uuid]; {
-	case s.tasks == nil:
+	if s.workers == nil {
 		return nil, nil, apierr.ErrStopping
-	case t != nil && !t.worker:
-		return nil, nil, api.Advise(fmt.Errorf("%w: VM %s is being restored", api.ErrConflict, r.Target.Name), "wait for that restore, or interrupt its command or job")
-	case t != nil: // a worker never takes mu
-		t.cancel()
-		<-t.done
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	s.tasks[uuid] = &task{cancel: cancel}
-	s.running.Add(1)
+	for _, other := range s.groups.Serving() { // a VM that was protected again under another name has two groups
+		if op, running := other.Gate.Running(uuid, gate.RestoreMachine, gate.RestoreCopy); running {
+			return nil, nil, op.Refusal(other.Name)
+		}
+	}
+	op := gate.Op{Kind: gate.RestoreMachine, Subject: uuid, Target: r.Target.Name}
+	if !r.inPlace() {
+		op.Kind = gate.RestoreCopy
+	}
+	ctx, leave, err := g.Gate.Begin(ctx, op)
+	if err != nil {
+		return nil, nil, err
+	}
+	if now, _ := s.groups.Find(g.Name); now != g {
+		leave()
+		return nil, nil, fmt.Errorf("%w: group %s has just been deleted or reopened", api.ErrConflict, g.Name)
+	}
+	if stop := s.workers[uuid]; stop != nil {
+		stop()
+	}
 	return ctx, func() {
-		defer s.running.Done()
-		cancel()
+		defer leave()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.tasks != nil {
+		if s.workers != nil {
 			s.startWorkerLocked(uuid)
 		}
 	}, nil
+}
+
+// Unfinished reports to the gate of g the restores whose VMs may be half-written.
+func (s *Service) Unfinished(g *group.Group) (ops []gate.Op) {
+	if g.Diverged.Get() != nil { // a read-only group cannot finish a restore, and a failback must be able to replace it
+		return nil
+	}
+	for _, uuid := range s.recorded() {
+		r, err := s.read(uuid) // the worker reports an error
+		if _, released := s.released.Load(uuid); err != nil || released || r.ofServer() || r.Point.Group != g.Path.ID() {
+			continue
+		}
+		op := gate.Op{Kind: gate.UnfinishedRestore, Subject: uuid, Target: r.Target.Name, Advice: r.advice("to finish the restore")}
+		if !r.inPlace() {
+			op.Kind = gate.UnfinishedCopy
+		}
+		ops = append(ops, op)
+	}
+	return ops
 }

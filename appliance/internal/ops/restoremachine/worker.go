@@ -35,6 +35,7 @@ func (s *Service) work(ctx context.Context, uuid string) {
 			return
 		}
 		if err = s.resume(ctx, r); err == nil {
+			s.released.Store(uuid, true)
 			err = s.copyRestored(ctx, r)
 		}
 		switch {
@@ -48,9 +49,21 @@ func (s *Service) work(ctx context.Context, uuid string) {
 		if isFinal(err) {
 			problem := api.ProblemOf(s.explainFailure(ctx, r, err))
 			s.proc.EventsOf(r.Machine)("error", "machine.restore_failed", api.Steps(problem.Detail, problem.Action))
+			s.removeWhenUnguarded(ctx, r)
 			return
 		}
 		s.proc.Log.Warn("a restore is not complete; retrying", "machine", r.Machine, "reason", err)
+	}
+}
+
+// removeWhenUnguarded ends a failed restore once an operator has deleted the VM, or a failback has written it.
+func (s *Service) removeWhenUnguarded(ctx context.Context, r record) {
+	const poll = 2 * time.Second
+	for backoff.Sleep(ctx, poll) == nil {
+		if guarded, err := vmrestore.Guarded(ctx, r.Target); err == nil && !guarded {
+			s.remove(r.Target.UUID)
+			return
+		}
 	}
 }
 

@@ -49,6 +49,7 @@ func (s *Service) write(ctx context.Context, m machine, r record, report func(ap
 	if err := s.release(ctx, m, r); err != nil {
 		return result, err
 	}
+	s.released.Store(r.Target.UUID, true)
 	level, text := "info", fmt.Sprintf("VM %s was restored to %s of machine %s, and %s were written", r.Target.Name, cluster.PointLabel(m.info), r.Machine,
 		humanize.IBytes(uint64(result.Written)))
 	if len(result.Lost) > 0 {
@@ -94,12 +95,9 @@ func (s *Service) explainFailure(ctx context.Context, r record, cause error) err
 		s.remove(r.Target.UUID)
 		return fmt.Errorf("VM %s was not restored: %w", r.Target.Name, cause)
 	}
-	advice := api.Step("the gateway tries to finish the restore by itself; to follow or repeat it", r.command(r.end()))
+	finish := "the gateway tries to finish the restore by itself; to follow or repeat it"
 	if isFinal(cause) {
-		advice = api.Step(cmp.Or(api.ProblemOf(cause).Action, "remove the cause")+"\nto finish the restore", r.command(r.end()))
+		finish = cmp.Or(api.ProblemOf(cause).Action, "remove the cause") + "\nto finish the restore"
 	}
-	if r.Undo != "" {
-		advice = api.Steps(advice, api.Step("to return to the state before it", r.command(r.Undo)))
-	}
-	return api.Advise(fmt.Errorf("the restore of VM %s is not complete, and a half-written VM cannot start: %w", r.Target.Name, cause), "%s", advice)
+	return api.Advise(fmt.Errorf("the restore of VM %s is not complete, and a half-written VM cannot start: %w", r.Target.Name, cause), "%s", r.advice(finish))
 }
