@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/jobs"
 	"github.com/weirstor/weir/admin/once"
+	"github.com/weirstor/weir/admin/partial"
 )
 
 // dispatcher serves a request according to its call's declaration. It checks the role, runs the steps in change.go for a change,
@@ -92,13 +93,13 @@ func (d *dispatcher) call(ctx context.Context, r *route, in any, report func(api
 		defer d.status.invalidate() // so that every page shows the change once the caller has the response
 	}
 	v, err := r.serve(ctx, in, report)
-	if err != nil || v == nil {
+	if err != nil && !partial.Is(err) || v == nil {
 		return nil, err
 	}
 	if err := checkLists(reflect.ValueOf(v)); err != nil {
 		return nil, err
 	}
-	return api.Filled(v), nil
+	return api.Filled(v), err
 }
 
 // asJob starts a long call as a job, and responds with the job and its location.
@@ -127,6 +128,12 @@ func jobTitle(r *route, req *request) string {
 		}
 	}
 	return strings.Join(words, ", ")
+}
+
+// streamProblem is the last event of a long call that has failed.
+type streamProblem struct {
+	*api.Problem
+	Result any `json:"result,omitempty"` // of the groups that have not failed
 }
 
 // asStream serves a long call as a stream of "progress" events, followed by one "result" or "problem" event. It waits for the
@@ -160,7 +167,7 @@ func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) err
 		case o := <-done:
 			req.result, req.failed = o.v, o.err
 			if o.err != nil {
-				_ = out.send("problem", 0, api.ProblemOf(o.err))
+				_ = out.send("problem", 0, streamProblem{api.ProblemOf(o.err), o.v})
 				return nil
 			}
 			_ = out.send("result", 0, o.v)

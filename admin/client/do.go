@@ -17,7 +17,8 @@ func Do[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], i
 	return answer[Out](c.call(ctx, call.Spec, in, "Accept", "application/json"))
 }
 
-// Follow is like Do, and passes the progress of a long call to report, which may be nil.
+// Follow is like Do, and passes the progress of a long call to report, which may be nil. If the call fails for only some
+// groups, it returns the result of the others together with the error.
 func Follow[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out], in In, report func(api.Progress)) (out Out, err error) {
 	if !call.Long {
 		return Do(ctx, c, call, in)
@@ -31,6 +32,7 @@ func Follow[In, Out any](ctx context.Context, c *Client, call calls.Call[In, Out
 				report(p)
 			}
 		case "problem":
+			_ = json.Unmarshal(data, &struct{ Result *Out }{&out}) // problem reports invalid JSON
 			return true, problem(http.StatusOK, bytes.NewReader(data))
 		case "result":
 			finished = true

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/partial"
 )
 
 // DiskManager lists, repairs and detaches standby disks.
@@ -54,19 +55,21 @@ func (v *Verification) Repair(ctx context.Context, d DiskManager, report func(ap
 	for _, x := range v.Volumes {
 		equal = equal && v.volumeEqual(x)
 	}
+	var errs []error
 	for _, x := range v.Disks {
 		if x.Equal {
 			continue
 		}
 		r, err := d.RepairDisk(ctx, x.Disk.ID, report)
 		if err != nil {
-			return err
+			errs = append(errs, fmt.Errorf("repairing disk %s: %w", x.Disk.Place, err))
+			continue
 		}
 		v.Repairs = append(v.Repairs, r)
 		equal = equal && repaired(r)
 	}
-	v.Equal = equal
-	return nil
+	v.Equal = equal && errs == nil
+	return partial.Join(errs...)
 }
 
 // repaired reports whether the disk now matches its recovery point.

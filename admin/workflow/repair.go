@@ -2,9 +2,11 @@ package workflow
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/partial"
 )
 
 // VolumeRepairer repairs volumes and the provider's store.
@@ -21,17 +23,19 @@ func (v *Verification) RepairVolumes(ctx context.Context, d VolumeRepairer, repo
 			return err
 		}
 	}
+	var errs []error
 	for _, x := range v.Volumes {
 		if x.Equal {
 			continue
 		}
 		r, err := d.RepairVolume(ctx, x.Volume, report)
 		if err != nil {
-			return err
+			errs = append(errs, fmt.Errorf("repairing volume %s: %w", x.Volume, err))
+			continue
 		}
 		v.VolumeRepairs = append(v.VolumeRepairs, r)
 	}
-	return nil
+	return partial.Join(errs...)
 }
 
 // volumeEqual reports whether a volume is equal on both sides after the repairs.

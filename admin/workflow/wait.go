@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/partial"
 )
 
 // VolumeWaiter waits for the replication of a volume.
@@ -35,8 +37,8 @@ func WaitForVolume(ctx context.Context, d VolumeWaiter, volume string, limit tim
 	return w, err
 }
 
-// WaitForVolumes waits for several volumes concurrently, with one time limit for all. The error names the volumes that did not
-// finish. report may be called from several goroutines.
+// WaitForVolumes waits for several volumes concurrently, with one time limit for all. It returns the results of those that
+// finished, and the errors of the others. report may be called from several goroutines.
 func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit time.Duration, report func(api.Progress)) ([]api.WaitResult, error) {
 	if limit > 0 {
 		var cancel context.CancelFunc
@@ -60,13 +62,20 @@ func WaitForVolumes(ctx context.Context, d VolumeWaiter, volumes []string, limit
 	if first == nil {
 		return results, nil
 	}
+	var finished []api.WaitResult
 	var left []string
+	failed := []error{first}
 	for i, err := range errs {
-		if err != nil {
-			left = append(left, volumes[i])
+		if err == nil {
+			finished = append(finished, results[i])
+			continue
+		}
+		left = append(left, volumes[i])
+		if !errors.Is(first, err) {
+			failed = append(failed, fmt.Errorf("%s: %w", volumes[i], err))
 		}
 	}
-	return nil, fmt.Errorf("%d of %d volumes are not replicated yet (%s); %w", len(left), len(volumes), api.ShortList(left, 8), first)
+	return finished, fmt.Errorf("%d of %d volumes are not replicated yet (%s); %w", len(left), len(volumes), api.ShortList(left, 8), partial.Join(failed...))
 }
 
 // MigrationReader reads the state of a group's migration.

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -62,35 +63,39 @@ func New(p *daemon.Process, c *cluster.Client, groups Groups, clones Clones, ale
 
 // Scrub implements admin.Scrubber.
 func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
-	out, err := s.scrubVolumesAndNodes(ctx, bytesPerSecond, report)
-	if err == nil {
-		out.Clones, err = s.clones.Scrub(ctx, bytesPerSecond)
-		out.Sound = out.Sound && len(out.Clones) == 0
+	var out api.ScrubResult
+	volumes, volumesErr := s.scrubVolumes(ctx, bytesPerSecond, report) // first, because they may be needed to repair the nodes
+	lost := slices.ContainsFunc(volumes, func(v api.ScrubVolume) bool { return len(v.Lost) > 0 })
+	var nodesErr error
+	switch {
+	case ctx.Err() != nil:
+		return out, ctx.Err()
+	case s.proc.Role == api.RoleGateway && len(s.proc.Config.Providers) == 0:
+		out = api.ScrubResult{Sound: true, Nodes: []api.ScrubNode{}}
+	case lost && s.cluster.Outage().Unreached(): // the list of lost ranges is needed during an outage too
+		out.Nodes = []api.ScrubNode{{Node: "(all)", Error: "the provider is unreachable"}}
+	default:
+		out, nodesErr = s.scrubNodes(ctx, bytesPerSecond, report)
 	}
+	faults, clonesErr := s.clones.Scrub(ctx, bytesPerSecond)
+	err := partial.Join(volumesErr, nodesErr, clonesErr)
+	out.Volumes, out.Clones = volumes, faults
+	out.Sound = out.Sound && !lost && len(faults) == 0 && err == nil
 	return out, err
 }
 
-// scrubVolumesAndNodes reads the gateway's volumes first, because they may be needed to repair the nodes.
-func (s *Scrubber) scrubVolumesAndNodes(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (api.ScrubResult, error) {
-	var volumes []api.ScrubVolume
+// scrubVolumes reads the volumes of all open groups, and continues after a group has failed.
+func (s *Scrubber) scrubVolumes(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (volumes []api.ScrubVolume, _ error) {
+	var errs []error
 	for _, g := range s.groups.ByID() {
 		results, err := s.volumes.scrub(ctx, g, bytesPerSecond, report)
 		if err != nil {
-			return api.ScrubResult{}, fmt.Errorf("group %s: %w", g.Name, err)
+			errs = append(errs, fmt.Errorf("group %s: %w", g.Name, err))
 		}
 		volumes = append(volumes, results...)
 	}
 	slices.SortFunc(volumes, func(a, b api.ScrubVolume) int { return strings.Compare(a.Volume, b.Volume) })
-	lost := slices.ContainsFunc(volumes, func(v api.ScrubVolume) bool { return len(v.Lost) > 0 })
-	if s.proc.Role == api.RoleGateway && len(s.proc.Config.Providers) == 0 {
-		return api.ScrubResult{Sound: !lost, Nodes: []api.ScrubNode{}, Volumes: volumes}, nil
-	}
-	if lost && s.cluster.Outage().Unreached() { // the list of lost ranges is needed during an outage too
-		return api.ScrubResult{Nodes: []api.ScrubNode{{Node: "(all)", Error: "the provider is unreachable"}}, Volumes: volumes}, nil
-	}
-	out, err := s.scrubNodes(ctx, bytesPerSecond, report)
-	out.Sound, out.Volumes = out.Sound && !lost, volumes
-	return out, err
+	return volumes, partial.Join(errs...)
 }
 
 // scrubNodes scrubs the provider nodes, and publishes an event for each damaged range.

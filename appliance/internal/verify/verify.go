@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -60,6 +61,7 @@ func New(c *cluster.Client, groups Groups, alerts Alerts) *Verifier {
 
 // Verify implements admin.Verifier. It commits a point, compares block hashes that gateway and provider compute from their own data,
 // and verifies each disk against its point. A range that a host writes meanwhile is compared again after the next commit.
+// Without a volume, it leaves out the groups that were cut over or failed over, and continues after a group has failed.
 func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Progress)) (api.VerifyResult, error) {
 	out := api.VerifyResult{Equal: true}
 	if volume != "" {
@@ -73,16 +75,21 @@ func (s *Verifier) Verify(ctx context.Context, volume string, report func(api.Pr
 		return api.VerifyResult{}, err
 	}
 	entries := s.groups.All()
+	var errs []error
 	for _, entry := range entries {
 		g, err := entry.Serving()
-		if err == nil && (len(entries) == 1 || !g.Moved() && len(g.Path.Volumes()) > 0) {
+		if err == nil && (len(entries) == 1 || g.DescribeRelocation() == nil && len(g.Path.Volumes()) > 0) {
 			err = s.verifyGroup(ctx, g, g.Path.Volumes(), &out, report)
 		}
-		if err != nil {
-			return out, s.groups.WrapError(entry.Name, err)
+		if err == nil {
+			continue
+		}
+		out.Equal, errs = false, append(errs, s.groups.WrapError(entry.Name, err))
+		if ctx.Err() != nil || s.cluster.Outage().Unreached() { // no other group would succeed
+			break
 		}
 	}
-	return out, nil
+	return out, partial.Join(errs...)
 }
 
 // verifyGroup verifies the given volumes of a group and their disks, and adds the results to out.

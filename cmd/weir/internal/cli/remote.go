@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/admin/contexts"
+	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -101,11 +103,20 @@ func Call[T any](r *Remote, call func(c *cobra.Command, d *client.Client, args [
 		}
 		defer d.Close()
 		v, err := call(c, d, args)
-		if err != nil || show == nil {
+		if show == nil {
 			return err
 		}
-		return r.Print(c, v, func(p *output.Printer) { show(p, v) })
+		return r.PrintPartial(c, v, err, func(p *output.Printer) { show(p, v) })
 	}
+}
+
+// PrintPartial is like Print for a result that came with err, which it returns. If only some parts have failed, it shows the
+// others. With --json it does not, so that a script cannot take that for the complete result.
+func (r *Remote) PrintPartial(c *cobra.Command, v any, err error, show func(*output.Printer)) error {
+	if err != nil && (r.JSON || !partial.Is(err) || reflect.ValueOf(v).IsZero()) {
+		return err
+	}
+	return cmp.Or(err, r.Print(c, v, show))
 }
 
 // Print prints v as JSON if --json is set, and otherwise runs show.

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -133,19 +135,28 @@ func (l *listFlags) run(c *cobra.Command, d *client.Client, args []string) (all 
 }
 
 func (l *listFlags) ofGroups(c *cobra.Command, d *client.Client, groups []string) (all []api.Snapshot, err error) {
+	st, err := d.Status(c.Context())
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
 	for _, group := range groups {
 		list, more, err := lookup.PointQuery{Limit: l.limit, Before: l.before, Budget: lookup.DefaultBudget, Volume: l.volume}.Fetch(c.Context(), d, group)
 		if err != nil {
-			return nil, err
+			g, _ := st.Group(group)
+			if len(groups) == 1 || g.CutOff || c.Context().Err() != nil { // no other group would succeed
+				return nil, err
+			}
+			errs = append(errs, fmt.Errorf("group %s: %w", cmp.Or(g.Name, group), err))
+			continue
 		}
 		if all = append(all, list...); more {
 			last := list[len(list)-1]
 			fmt.Fprintf(c.ErrOrStderr(), "group %s has older points: continue with --before %d\n", last.Group, last.Number)
 		}
 	}
-	st, err := d.Status(c.Context())
 	lookup.MarkEarlier(st, all)
-	return all, err
+	return all, partial.Join(errs...)
 }
 
 func groupsToList(c *cobra.Command, d *client.Client, args []string) (groups []string, err error) {

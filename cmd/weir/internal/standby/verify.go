@@ -1,7 +1,7 @@
 package standby
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -28,24 +29,18 @@ func VerifyCommand() *cobra.Command {
 			err := r.Do(func(d *client.Client) (err error) {
 				defer b.Close()
 				v.VerifyResult, err = verifyChosen(c, d, args, b.Report)
-				if err == nil && repair {
-					err = v.RepairVolumes(c.Context(), d, b.Report)
+				if !repair {
+					return partial.Join(err)
 				}
-				if err == nil && repair {
-					err = v.Repair(c.Context(), d, b.Report)
-				}
-				return err
+				return partial.Join(err, v.RepairVolumes(c.Context(), d, b.Report), v.Repair(c.Context(), d, b.Report))
 			})
-			if err != nil {
-				return err
-			}
-			err = r.Print(c, v, func(p *output.Printer) {
+			err = r.PrintPartial(c, v, err, func(p *output.Printer) {
 				showVerify(p, v.VerifyResult)
 				showVolumeRepairs(p, v.VolumeRepairs)
 				showRepairs(p, v.Repairs)
 			})
 			if !v.Equal {
-				err = errors.Join(err, fmt.Errorf("%w: see above", api.ErrDiffers))
+				err = cmp.Or(err, fmt.Errorf("%w: see above", api.ErrDiffers))
 			}
 			return err
 		},
@@ -69,15 +64,19 @@ func verifyChosen(c *cobra.Command, d *client.Client, args []string, report func
 		return all, err
 	}
 	all.Equal = true
+	var errs []error
 	for _, v := range volumes {
 		one, err := d.Verify(c.Context(), v.Name, report)
 		if err != nil {
-			return all, err
+			errs = append(errs, fmt.Errorf("volume %s: %w", v.Name, err))
+		}
+		if c.Context().Err() != nil {
+			return all, cmp.Or(err, c.Context().Err())
 		}
 		all = api.VerifyResult{Equal: all.Equal && one.Equal, Volumes: append(all.Volumes, one.Volumes...), Disks: append(all.Disks, one.Disks...),
 			Machines: append(all.Machines, one.Machines...)}
 	}
-	return all, nil
+	return all, partial.Join(errs...)
 }
 
 func showVerify(p *output.Printer, r api.VerifyResult) {
@@ -172,13 +171,9 @@ func ScrubCommand() *cobra.Command {
 			err := r.Do(func(d *client.Client) (err error) {
 				defer b.Close()
 				v, err = d.Scrub(c.Context(), limit, b.Report)
-				return err
+				return partial.Join(err)
 			})
-			if err != nil {
-				return err
-			}
-			err = r.Print(c, v, func(p *output.Printer) { showScrub(p, v) })
-			return errors.Join(err, scrubError(v))
+			return cmp.Or(r.PrintPartial(c, v, err, func(p *output.Printer) { showScrub(p, v) }), scrubError(v))
 		},
 	}
 	r.AddFlags(c)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/admin/workflow"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -31,13 +32,11 @@ func WaitCommand() *cobra.Command {
 		return workflow.WaitForVolume(c.Context(), d, volume, limit, b.Report)
 	}, showWaited)
 	many := cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.WaitResult, error) {
-		volumes, err := volumesToWaitFor(c, d)
-		if err != nil {
-			return nil, err
-		}
+		volumes, unknown := volumesToWaitFor(c, d)
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
-		return workflow.WaitForVolumes(c.Context(), d, volumes, limit, b.Report)
+		results, err := workflow.WaitForVolumes(c.Context(), d, volumes, limit, b.Report)
+		return results, partial.Join(unknown, err)
 	}, func(p *output.Printer, list []api.WaitResult) {
 		for _, w := range list {
 			showWaited(p, w)
@@ -63,7 +62,7 @@ func WaitCommand() *cobra.Command {
 }
 
 // volumesToWaitFor returns the volumes selected by --group or --all. A group that is not open is an error, because its writes are
-// unknown.
+// unknown, but the volumes of the other groups are still returned.
 func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err error) {
 	name, err := lookup.NamedGroup(c, nil)
 	if err != nil {
@@ -76,11 +75,14 @@ func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err
 	if err == nil && name != "" {
 		_, err = st.Group(name)
 	}
+	if err != nil {
+		return nil, err
+	}
 	for _, g := range st.Groups {
 		switch {
 		case name != "" && !g.Called(name), name == "" && g.Moved:
 		case g.Health.State == api.HealthStarting, g.Health.State == api.HealthFailed:
-			err = fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason)
+			err = partial.Join(err, fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason))
 		default:
 			volumes = append(volumes, g.Volumes...)
 		}
