@@ -74,10 +74,7 @@ func TestMachineIsNotRemovedDuringItsRestore(t *testing.T) {
 func TestRestoreThatCannotFinishIsGivenUp(t *testing.T) {
 	s := startSeesaw(t)
 	s.interrupt("half-written", s.killGateway)
-	s.must(os.Remove(s.Images[1]))
-	s.must(os.Mkdir(s.Images[1], 0o700))
-	s.gateway = s.start(s.gateway.Spec)
-	testenv.Until(t, "the restore has failed", func() bool { return strings.Contains(s.weir("events"), "is not complete") })
+	s.startWithoutResuming()
 	s.follow(s.conflicts("is not complete", removal...)[2])
 	s.remove()
 }
