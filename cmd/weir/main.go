@@ -55,6 +55,7 @@ func run(args []string, out, errOut io.Writer) int {
 // execute executes one command line and returns its exit code. Canceling ctx interrupts the command.
 func execute(ctx context.Context, args []string, out, errOut io.Writer) int {
 	root := newRoot(out, errOut)
+	root.AddCommand(manPagesCommand())
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
 	if err = cli.Interrupted(ctx, c, err); err != nil && cli.WantsJSON(c) {
@@ -112,11 +113,12 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	add("Administer", cluster.Command(), pair.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(),
 		operate.ContextCommand(), operate.BackupCommand(), image.Command())
 	add("Troubleshoot", operate.DoctorCommand(), operate.SupportCommand(), analyze.DumpCommand(), operate.VersionCommand())
-	add("Measure and tune", analyze.PlanCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), analyze.BenchCommand(), analyze.TrainCommand())
+	add(tuningTask, analyze.PlanCommand(), analyze.ExplainCommand(), analyze.TraceCommand(), analyze.BenchCommand(), analyze.TrainCommand())
+	root.SetCompletionCommandGroupID("Administer")
 	root.InitDefaultCompletionCmd()
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	cli.FinishTree(root)
-	addExamples(root)
+	setHelp(root)
 	return root
 }
 

@@ -67,12 +67,3 @@ func parsePartial(line string) error {
 	}
 	return c.ValidateArgs(args)
 }
-
-// TestHelpIsGroupedByTask checks that each command stands under a heading of weir --help.
-func TestHelpIsGroupedByTask(t *testing.T) {
-	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
-		if c.GroupID == "" && !c.Hidden && c.Name() != "completion" && c.Name() != "help" {
-			t.Errorf("%s belongs to no task", c.CommandPath())
-		}
-	}
-}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+)
+
+// tuningTask is the heading of the commands that few users need. The first help screen gives only their names.
+const tuningTask = "Measure and tune"
+
+const manualHelp = `The manual is under "Manual" in the web interface, by default at http://127.0.0.1:8480/manual/.
+The Debian package also installs it: start with /usr/share/doc/weir/guide.md.`
+
+// setHelp gives weir itself its own help screen, and adds the examples to the help of all other commands.
+func setHelp(root *cobra.Command) {
+	standard := root.HelpFunc()
+	root.SetHelpFunc(func(c *cobra.Command, args []string) {
+		if c == root {
+			printRootHelp(root)
+			return
+		}
+		c.Example = examplesOf(c)
+		standard(c, args)
+	})
+}
+
+func printRootHelp(root *cobra.Command) {
+	w := root.OutOrStdout()
+	fmt.Fprintf(w, "%s\n\nUsage:\n  weir COMMAND [flags]\n\nExamples:\n%s\n", root.Long, root.Example)
+	for _, task := range tasksOf(root) {
+		var names, lines []string
+		for _, c := range task.commands {
+			names = append(names, c.Name())
+			lines = append(lines, fmt.Sprintf("  %-*s %s", c.NamePadding(), c.Name(), c.Short))
+		}
+		if task.title == tuningTask {
+			fmt.Fprintf(w, "\n%s: %s\n", task.title, strings.Join(names, ", "))
+		} else {
+			fmt.Fprintf(w, "\n%s:\n%s\n", task.title, strings.Join(lines, "\n"))
+		}
+	}
+	fmt.Fprintf(w, "\n%s\n\nUse \"weir COMMAND --help\" for more information about a command.\n%s\n", exit.Help, manualHelp)
+}
+
+// taskGroup is a heading of the help with its commands.
+type taskGroup struct {
+	title    string
+	commands []*cobra.Command
+}
+
+// tasksOf returns the top-level commands under their headings.
+func tasksOf(root *cobra.Command) (tasks []taskGroup) {
+	byGroup := map[string][]*cobra.Command{}
+	for _, c := range root.Commands() {
+		byGroup[c.GroupID] = append(byGroup[c.GroupID], c)
+	}
+	for _, g := range root.Groups() {
+		tasks = append(tasks, taskGroup{g.ID, byGroup[g.ID]})
+	}
+	return tasks
+}
