@@ -25,11 +25,13 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/weir-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$out"
 
-# The overlay on top of Debian: the binary, the package's units, and the appliance's own files.
+# The overlay on top of Debian: the binary with its licence notices, the package's units, and the appliance's own files.
 overlay() {
 	mkdir -p "$work/overlay"
 	cp -a "$here/overlay/." "$work/overlay/"
 	install -D -m 755 "$binary" "$work/overlay/usr/bin/weir"
+	"${GO:-go}" -C "$here/../../package" run ./notices "$binary" >"$out/NOTICES.txt"
+	install -D -m 644 "$out/NOTICES.txt" "$work/overlay/usr/share/doc/weir/NOTICES.txt"
 	for unit in "$here"/../../package/units/*.service; do
 		install -D -m 644 "$unit" "$work/overlay/usr/lib/systemd/system/${unit##*/}"
 		install -D -m 644 "$here/role.conf" "$work/overlay/etc/systemd/system/${unit##*/}.d/appliance.conf"

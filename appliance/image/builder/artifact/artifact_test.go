@@ -23,10 +23,14 @@ func made(t *testing.T, kind, binary string) []byte {
 	if err := os.WriteFile(packages, []byte("libc6\t2.36-9+deb12u10\tamd64\tglibc\nudev\t252.39-1~deb12u1\tamd64\tsystemd\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	notices := filepath.Join(dir, "NOTICES.txt")
+	if err := os.WriteFile(notices, []byte("its licences"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	var files [2][]byte
 	for i := range files {
 		out := filepath.Join(dir, fmt.Sprint("out", i))
-		if err := run([]string{kind, "-binary", binary, "-packages", packages, "-version", "1.2", "-out", out}); err != nil {
+		if err := run([]string{kind, "-binary", binary, "-notices", notices, "-packages", packages, "-version", "1.2", "-out", out}); err != nil {
 			t.Fatal(err)
 		}
 		b, err := os.ReadFile(out)
@@ -93,6 +97,9 @@ func TestContainer(t *testing.T) {
 	}
 	if b, err := os.ReadFile(filepath.Join(bundle, "rootfs/usr/bin/weir")); err != nil || string(b) != "a binary" {
 		t.Errorf("the binary is %q, %v", b, err)
+	}
+	if b, err := os.ReadFile(filepath.Join(bundle, "rootfs/usr/share/doc/weir/NOTICES.txt")); err != nil || string(b) != "its licences" {
+		t.Errorf("the notices are %q, %v", b, err)
 	}
 	if config, err := os.ReadFile(filepath.Join(bundle, "config.json")); err != nil || !bytes.Contains(config, []byte(`"/usr/bin/weir"`)) {
 		t.Errorf("it does not start the binary: %s, %v", config, err)

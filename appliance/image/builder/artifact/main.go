@@ -10,8 +10,8 @@ import (
 )
 
 type inputs struct {
-	binary, packages, version, out string
-	time                           time.Time
+	binary, notices, packages, version, out string
+	time                                    time.Time
 }
 
 func main() {
@@ -28,6 +28,7 @@ func run(args []string) error {
 	var in inputs
 	f := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	f.StringVar(&in.binary, "binary", "", "the static binary")
+	f.StringVar(&in.notices, "notices", "", "the licence notices of the binary")
 	f.StringVar(&in.packages, "packages", "", "Debian packages: name, version, architecture and source, separated by tabs")
 	f.StringVar(&in.version, "version", "", "version of the artifact")
 	f.StringVar(&in.out, "out", "", "file to write")

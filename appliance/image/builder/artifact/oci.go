@@ -41,7 +41,7 @@ type layout struct {
 	time time.Time
 }
 
-// oci writes an image that contains only the binary, as a tar archive of its layout.
+// oci writes an image that contains only the binary and its licence notices, as a tar archive of its layout.
 func (in *inputs) oci() (err error) {
 	layer, diff, err := in.layer()
 	if err != nil {
@@ -124,6 +124,10 @@ func (in *inputs) layer() (compressed []byte, diff string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
+	notices, err := os.ReadFile(in.notices)
+	if err != nil {
+		return nil, "", fmt.Errorf("-notices: %w", err)
+	}
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
 	sum := sha256.New()
@@ -136,7 +140,9 @@ func (in *inputs) layer() (compressed []byte, diff string, err error) {
 		data  []byte
 	}{
 		{"etc/", 0o755, 0, nil}, {"etc/passwd", 0o644, 0, passwd}, {"tmp/", 0o1777, 0, nil}, {"usr/", 0o755, 0, nil}, {"usr/bin/", 0o755, 0, nil},
-		{"usr/bin/weir", 0o755, 0, binary}, {"var/", 0o755, 0, nil}, {"var/lib/", 0o755, 0, nil}, {"var/lib/weir/", 0o750, user, nil},
+		{"usr/bin/weir", 0o755, 0, binary}, {"usr/share/", 0o755, 0, nil}, {"usr/share/doc/", 0o755, 0, nil},
+		{"usr/share/doc/weir/", 0o755, 0, nil}, {"usr/share/doc/weir/NOTICES.txt", 0o644, 0, notices},
+		{"var/", 0o755, 0, nil}, {"var/lib/", 0o755, 0, nil}, {"var/lib/weir/", 0o750, user, nil},
 	} {
 		head := tar.Header{Name: h.name, Mode: h.mode, Uid: h.owner, Gid: h.owner, Size: int64(len(h.data)), ModTime: in.time, Typeflag: tar.TypeReg, Format: tar.FormatUSTAR}
 		if h.data == nil {
