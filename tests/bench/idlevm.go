@@ -33,10 +33,12 @@ func measureIdleVM(ctx context.Context, o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	table := fmt.Sprintf("A day of an idle VM adds %s processor seconds at its host, %s at the node, and %s GB of writes at both sites\n(`go run ./tests/bench -rounds %d idle-vm`, %s).\n",
+	table := fmt.Sprintf("A day of an idle VM adds %s processor seconds at its host, and %s at the node\n(`go run ./tests/bench -rounds %d idle-vm`, %s).\n",
 		spread("%.0f", each(added, func(c idleCost) float64 { return c.host })), spread("%.0f", each(added, func(c idleCost) float64 { return c.node })),
-		spread("%.2f", each(added, func(c idleCost) float64 { return c.bytes / 1e9 })), o.rounds, strings.TrimSuffix(machine(), "."))
+		o.rounds, strings.TrimSuffix(machine(), "."))
 	fmt.Print(table)
+	// The writes are too close to the noise to be published, but a regression would show in them.
+	fmt.Printf("It adds %s GB of writes at both sites.\n", spread("%.2f", each(added, func(c idleCost) float64 { return c.bytes / 1e9 })))
 	return table, nil
 }
 
