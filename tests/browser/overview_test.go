@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// The overview of a provider node leads from a new installation to a passed drill. The scenario also takes the README's screenshot.
+// The overview of a provider node leads from a new installation to a passed drill.
 //
 //weir:full-only
 func TestOverviewPage(t *testing.T) {

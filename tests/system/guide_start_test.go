@@ -25,7 +25,7 @@ func upAsShown(t *testing.T, ctx context.Context, page *guide.Reader, data strin
 func TestGuideFirstMigration(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 2*time.Minute)
-	page := guide.Follow(t, ctx, weirBinary, "../../README.md")
+	page := guide.Follow(t, ctx, weirBinary, "../../README.md", "A first migration")
 	page.Replace("bin/weir", "weir")
 	page.Replace("~", page.Dir)
 	page.Replace("$HOME", page.Dir)

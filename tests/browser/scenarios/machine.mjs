@@ -33,6 +33,14 @@ async function confirm(page, word, name) {
   await press(page, name);
 }
 
+async function screenshotForReadme(page) {
+  const size = page.viewportSize(), width = 1100;
+  await page.setViewportSize({ width, height: 900 });
+  const card = await page.locator(".card", { has: page.locator("#machines") }).boundingBox();
+  await page.screenshot({ path: `${facts.shots}/readme.png`, clip: { x: 0, y: 0, width, height: card.y + card.height + 14 } });
+  await page.setViewportSize(size);
+}
+
 await scenario(async () => {
   const node = await open(), gateway = await open(); // daemons on one computer would share their cookies
   const toGateway = async (name) => gateway.goto(await link(node, `${name} at gateway gw1`).getAttribute("href"));
@@ -90,6 +98,9 @@ await scenario(async () => {
     await sees(node, "#latest .cardhead", /Drill.*passed/s);
     await press(node, "End drill");
     await sees(node, "#latest", /^(?!.*Its machines).*passed/s);
+    await link(node, "Machines").click();
+    await sees(node, "#machines tbody tr", /web.*passed/);
+    await screenshotForReadme(node);
     await toMachine(node);
     await link(node, "Passed a drill").click();
     await sees(node, "#selected h2", "Snapshot good");

@@ -28,11 +28,4 @@ await scenario(async () => {
     await page.locator("#first-drill").waitFor({ state: "detached" });
     await accessible(page, "drilled");
   });
-
-  await step("the screenshot for the README is taken", page, async () => {
-    const width = 1100;
-    await page.setViewportSize({ width, height: 900 });
-    const table = await page.locator("#fleet").boundingBox();
-    await page.screenshot({ path: `${facts.shots}/readme.png`, clip: { x: 0, y: 0, width, height: table.y + table.height + 14 } });
-  });
 });

@@ -1,0 +1,29 @@
+package guide
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestReadmeRepeatsTheGuide checks that the README's commands up to the drill are those of many-machines.md, which tests/packaged runs.
+// The only other commands must be those of the first migration, which tests/system runs.
+func TestReadmeRepeatsTheGuide(t *testing.T) {
+	read := func(path string, sections ...string) (lines []string) {
+		page, err := os.ReadFile("../../" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range commands(string(page), sections...) {
+			text, _, _ := strings.Cut(c.text, " #")
+			lines = append(lines, c.machine+"$ "+strings.TrimSpace(text))
+		}
+		return lines
+	}
+	want := slices.Concat(read("docs/guide/many-machines.md", "Set up both hosts", "Protect the machines", "Prove that they start"),
+		read("README.md", "A first migration"))
+	if got := read("README.md"); len(got) == 0 || !slices.Equal(got, want) {
+		t.Errorf("the README has the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
