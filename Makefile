@@ -18,6 +18,9 @@ RESTARTS      ?= 50
 SOAK_ROUNDS   ?= 1000
 # Duration of each case of `make bench`, in seconds.
 BENCH_SECONDS ?= 20
+# Duration of each test of `make fuzz`, and the packages whose tests it runs.
+FUZZ_TIME     ?= 5s
+FUZZ_PACKAGES ?= $$($(GO) list ./... | grep -v /weir/tests)
 
 # Where the image is built.
 IMAGE         ?= build/image
@@ -27,10 +30,10 @@ VERSION       ?= 0.4.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
-.PHONY: help build image image-check deb demo model learned packages vet lint unit system browser test test-full test-vm bench wire truth soak clean
+.PHONY: help build image image-check stripped deb release release-check demo model learned packages vet lint unit system browser test test-full test-vm bench wire truth soak fuzz clean
 
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
 
 build: ## build the static binary bin/weir
 	$(GO) build -o bin/weir ./cmd/weir
@@ -40,15 +43,28 @@ image: build ## build the appliance (raw, qcow2, OVA, OCI) and its bill of mater
 	appliance/image/builder/build.sh bin/weir $(IMAGE) $(VERSION)
 	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/builder/artifact sbom -binary bin/weir -packages $(IMAGE)/packages.tsv \
 		-version $(VERSION) -out $(IMAGE)/weir.spdx.json
-	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/builder/artifact oci -binary bin/weir -version $(VERSION) -out $(IMAGE)/weir.oci.tar
+	SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) $(GO) run ./appliance/image/builder/artifact oci -binary bin/weir -notices $(IMAGE)/NOTICES.txt \
+		-version $(VERSION) -out $(IMAGE)/weir.oci.tar
 
 image-check: image ## build the appliance a second time, and compare the two part by part
 	$(MAKE) image IMAGE=build/image-again
 	appliance/image/builder/compare.sh $(IMAGE) build/image-again
 	rm -r build/image-again
 
-deb: build ## build the Debian package in build/deb
-	appliance/package/build.sh bin/weir build/deb $(VERSION)
+# Debian requires stripped programs. Go's stack traces and profiles do not need the symbols.
+stripped:
+	$(GO) build -ldflags='-s -w' -o build/stripped/weir ./cmd/weir
+
+deb: stripped ## build only the Debian package, in build/deb
+	appliance/package/build.sh build/stripped/weir build/deb $(VERSION)
+
+release: stripped ## build the static binary, the Debian package, the licence notices and their checksums in build/release
+	rm -rf build/release
+	appliance/package/release.sh build/stripped/weir build/release $(VERSION)
+
+release-check: release ## also check the package with lintian
+	tests/install.sh appliance/package/packages.txt
+	lintian --fail-on error build/release/*.deb
 
 demo: build ## replicate a volume to a standby disk, and compare them byte by byte
 	bin/weir demo
@@ -111,6 +127,9 @@ soak: ## the crash and cluster tests with many rounds
 	$(GO) test -count=1 -timeout 2h ./raftstore -run TestManyPoints -points 100000
 	WEIR_SOAK=1 $(GO) test -count=$$(($(SOAK_ROUNDS) / 10 + 1)) -timeout 12h ./intercept ./raftstore/raftdisk ./raftstore/clone ./raftstore/packs \
 		./raftstore/replica -run 'PowerLoss|Kill|NeighboursCrash|ErrorAtEvery|MoveCutOff'
+
+fuzz: ## run each fuzz test briefly, and list those that failed
+	tests/fuzz.sh $(FUZZ_TIME) $(FUZZ_PACKAGES)
 
 clean: ## remove what was built
 	rm -rf bin build
