@@ -174,7 +174,7 @@ func TestRandomOperatorOfMachines(t *testing.T) {
 		dr protect stop web ! part of a failback
 		dr volume delete web-vda --yes ~ weir failback --plan shop --cancel
 		gw1 group delete web --yes ! part of a failback
-		p1 failover web ! part of a failback
+		p1 failover --plan shop ! part of a failback
 		check`)
 	s.must(s.checkRefusals())
 	s.tell(`p1 failback --plan shop

@@ -65,8 +65,10 @@ func TestMachineIsNotRemovedDuringItsRestore(t *testing.T) {
 	s.want("web", s.snapshots["good"])
 	s.Start()
 	s.Stop()
-	s.follow(advice[1] + " --yes")
-	s.want("web", s.snapshots["later"])
+	if !testing.Short() {
+		s.follow(advice[1] + " --yes")
+		s.want("web", s.snapshots["later"])
+	}
 	s.weir("protect", "stop", "web") // the round after a restore does not delay this
 }
 
@@ -104,6 +106,7 @@ func TestAdoptionOfADeletedVMIsGivenUp(t *testing.T) {
 	}
 	s.must(s.gateway.Kill())
 	s.gateway = s.start(s.gateway.Spec)
+	testenv.Until(t, "the group is open, and only the VM is missing", func() bool { return strings.Contains(s.weir("status", "--json"), "cannot be protected") })
 	s.follow(s.conflicts("is being adopted", removal[1:]...)[1])
 	s.remove()
 }
