@@ -3,6 +3,7 @@ package replicate
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -13,9 +14,14 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -46,6 +52,33 @@ func (s *store) ReadPoint(_ context.Context, p ident.Point, v ident.VolumeID, of
 		return nil
 	})
 	return b, err
+}
+
+func (s *store) Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source {
+	return blocksync.SourceAt(storeConn{store: s, point: p, volume: v.Volume}, p, v, near)
+}
+
+// storeConn serves one volume of a store like a node that lacks the service Blocks.
+type storeConn struct {
+	grpc.ClientConnInterface
+	store  *store
+	point  ident.Point
+	volume ident.VolumeID
+}
+
+func (c storeConn) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) (err error) {
+	switch r := request.(type) {
+	case *rpc.ReadPointRequest:
+		reply.(*rpc.ReadPointReply).Data, err = c.store.ReadPoint(ctx, c.point, c.volume, r.Offset, int(r.Length))
+		return err
+	case *rpc.LeavesRequest:
+		leaves, err := c.store.Leaves(ctx, c.point, c.volume, r.First, int(r.Count))
+		if err == nil {
+			reply.(*rpc.LeavesReply).Leaves, err = binary.Append(nil, binary.LittleEndian, leaves)
+		}
+		return err
+	}
+	return status.Error(codes.Unimplemented, method)
 }
 
 func (s *store) Head(context.Context, ident.GroupID) (h Head, err error) {

@@ -9,6 +9,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -20,6 +22,9 @@ type Content interface {
 
 	// ReadPoint returns n bytes of a volume at a point, at most readBytesMax.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
+
+	// Source returns the volume v at a point, as blocksync.SourceAt does.
+	Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source
 
 	// Retain names p, the newest point of its group, so that retention does not delete it. If p already has a name, the
 	// name stays unchanged.
@@ -61,6 +66,11 @@ func (r *Remote) ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID,
 		return nil, fmt.Errorf("%w: %d bytes for %d of volume %s", rpc.ErrDamaged, len(reply.GetData()), n, v)
 	}
 	return reply.GetData(), nil
+}
+
+// Source implements Content.
+func (r *Remote) Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source {
+	return blocksync.SourceAt(r.client, p, v, near)
 }
 
 // Retain implements Content.

@@ -41,15 +41,15 @@ type dedupPolicy struct {
 	misses int  // consecutive epochs without a hit
 	skip   int  // epochs to skip before the next query
 
-	expected atomic.Uint64 // see Shipper.ExpectPoint
+	expected atomic.Pointer[expectedPoint] // see Shipper.ExpectPoint
 }
 
 // shouldQuery reports whether to make deduplication queries for an epoch with n written bytes.
-func (b *dedupPolicy) shouldQuery(n int64) bool {
+func (b *dedupPolicy) shouldQuery(n int64, expected bool) bool {
 	if b.lender == nil || b.off {
 		return false
 	}
-	if expected := b.expected.Load() != 0; expected || n < dedupMinBytes {
+	if expected || n < dedupMinBytes {
 		return expected
 	}
 	if b.skip > 0 && n < dedupAlwaysBytes {
@@ -75,10 +75,13 @@ func (b *dedupPolicy) record(l *epochDedup) {
 
 // startDedup returns the deduplication state for an epoch with n written bytes, or nil if the epoch makes no queries.
 func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
-	if !s.dedup.shouldQuery(n) {
+	var expected uint64
+	if p := s.dedup.expected.Load(); p != nil && s.opt.Group.Ledger().Committed.End < p.until {
+		expected = p.number
+	}
+	if !s.dedup.shouldQuery(n, expected != 0) {
 		return nil
 	}
-	expected := s.dedup.expected.Load()
 	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages,
 		probe: probe && expected == 0, expected: expected}
 }

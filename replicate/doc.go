@@ -18,8 +18,7 @@
 //	indexer       adds existing volume content to the encoder's index
 //	Pool          shares workers, buffers, the link (share.go) and index memory (indexbudget.go) among shippers
 //
-// Restore, IncrementalRestore and Rewind copy data in the other direction, from the provider to the gateway. They find the
-// blocks to copy with replicate/blockdiff.
+// Restore and IncrementalRestore copy data in the other direction, from the provider to the gateway, with replicate/blocksync.
 //
 // The head is a group's newest point. A leaf is the hash of one 4 KiB block (intercept/leaf). The ledger is the write
 // path's durable record of the last committed point and of a commit that may have been sent.

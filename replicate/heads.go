@@ -8,7 +8,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target"
 )
 
 // Head describes the newest point of a group and the gateway that owns the group.
@@ -26,14 +25,19 @@ type Head struct {
 // HandedOver reports whether the last owner handed the group over, with all of its writes included in h.Point.
 func (h Head) HandedOver() bool { return chain.HandedOver(h.Point, h.Gateway) }
 
-// Changes lists the differences between two points.
-type Changes interface {
-	// Changes returns byte ranges, in address order, that cover all differences between the points since and p in [off,
-	// end) of a volume. It chooses end, which is at most the size of the volume.
-	Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) (ranges []target.Range, end int64, err error)
+// RetainedPoint is a point that the provider keeps, with its volumes.
+type RetainedPoint struct {
+	Point   ident.Point
+	Volumes []chain.VolumeState
 }
 
-var _ Changes = (*Remote)(nil)
+// RetainedPointOf converts the provider's description of a point to a RetainedPoint.
+func RetainedPointOf(m *rpc.PointInfo) (k RetainedPoint, err error) {
+	if k.Point, err = rpc.ToPoint(m.GetPoint()); err == nil {
+		k.Volumes, err = toVolumes(m.GetVolumes())
+	}
+	return k, err
+}
 
 // Head returns the newest point of a group, or rpc.ErrUnknown if the cluster does not know the group.
 func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
@@ -60,25 +64,4 @@ func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 		return h, err
 	}
 	return Head{}, fmt.Errorf("%w: group %s", rpc.ErrUnknown, group)
-}
-
-// Changes implements Changes.
-func (r *Remote) Changes(ctx context.Context, since, p ident.Point, v ident.VolumeID, off int64) ([]target.Range, int64, error) {
-	reply, err := r.calls.ExplainPoint(ctx, &rpc.ExplainPointRequest{Point: rpc.FromPoint(p), Since: rpc.FromPoint(since), Volume: v.UUID[:], Offset: off})
-	if err != nil {
-		return nil, 0, fmt.Errorf("changes of volume %s since %s: %w", v, since, err)
-	}
-	if at, err := rpc.ToPoint(reply.GetSince()); err != nil || at != since { // an older node ignores Since
-		return nil, 0, fmt.Errorf("%w: changes of volume %s came since %s, not %s", rpc.ErrUnknown, v, at, since)
-	}
-	var out []target.Range
-	end := reply.GetEnd()
-	for _, c := range reply.GetChunks() {
-		out = append(out, target.Range{Off: c.GetOffset(), Len: c.GetLength()})
-	}
-	if reply.GetOmitted() > 0 && len(out) > 0 {
-		last := out[len(out)-1]
-		end = last.Off + last.Len
-	}
-	return out, end, nil
 }

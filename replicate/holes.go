@@ -5,8 +5,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/replicate/chain"
 )
 
 // SparseContent is implemented by a Content that can locate the holes in a point.
@@ -18,23 +17,9 @@ type SparseContent interface {
 
 var _ SparseContent = (*Remote)(nil)
 
-// DataFrom implements SparseContent. If the provider gives no usable answer, the range counts as data, so the caller
-// reads it.
+// DataFrom implements SparseContent.
 func (r *Remote) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
-	for step := int64(1 << 30); off < end; step = min(8*step, 1<<40) {
-		n := min(step, end-off)
-		reply, err := r.calls.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: n, Limit: 2})
-		if err != nil || len(reply.GetExtents()) == 0 {
-			return off
-		}
-		for _, x := range reply.GetExtents() {
-			if target.ExtentKind(x.GetKind()) == target.Data || x.GetOffset() != off || x.GetLength() <= 0 {
-				return off
-			}
-			off += x.GetLength()
-		}
-	}
-	return end
+	return r.Source(p, chain.VolumeState{Volume: v, Size: end}, nil).DataFrom(ctx, off, end)
 }
 
 // holeBlocks returns the number of blocks starting at off that are a hole both in v and on the gateway. local is the

@@ -6,19 +6,16 @@ import (
 	"fmt"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
-
-// readsInFlight is the number of concurrent reads, chosen to saturate a high-latency link.
-const readsInFlight = 4
 
 // IncrementalRestore copies successive points of a group into a local directory while another gateway still serves the group, and
 // finally takes the group over. It compares blocks by hash, so it reuses correct data left by an earlier IncrementalRestore. Its
@@ -30,13 +27,11 @@ type IncrementalRestore struct {
 	// skipDamage marks the blocks that the provider cannot read as lost. It is off for a failback, whose source still has them.
 	skipDamage bool
 
-	mu      sync.Mutex // guards the fields below against the concurrent reads of one call
-	into    *intercept.Restoring
-	done    int64 // bytes compared
-	total   int64
-	near    int64
-	fetched int64
-	lost    []LostBlocks
+	near, fetched int64 // as in Filled
+
+	mu   sync.Mutex // guards the fields below against the concurrent writes of one call
+	into *intercept.Restoring
+	lost []LostBlocks
 }
 
 // NewIncrementalRestore returns an IncrementalRestore. It does no I/O.
@@ -49,8 +44,6 @@ func (s *IncrementalRestore) At() ident.Point { return s.at }
 
 // Filled returns the totals since NewIncrementalRestore.
 func (s *IncrementalRestore) Filled() Filled {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	return Filled{Point: s.at, Near: s.near, Fetched: s.fetched, Lost: s.lost}
 }
 
@@ -125,9 +118,9 @@ func (s *IncrementalRestore) advance(ctx context.Context, o intercept.Origin) er
 		s.at = o.Point
 		return nil
 	}
-	err := s.compare(ctx, o, s.changed(ctx, since, o))
+	err := s.fill(ctx, o, since)
 	if err == nil && !since.IsZero() && s.into.Complete() != nil { // the list of changes was incomplete
-		err = s.compare(ctx, o, nil)
+		err = s.fill(ctx, o, ident.Point{})
 	}
 	if err == nil {
 		err = s.into.Complete()
@@ -155,150 +148,125 @@ func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) 
 	return err
 }
 
-// changed returns, for each volume of o, the ranges that may have changed between since and o. A nil result means that
-// everything must be compared.
-func (s *IncrementalRestore) changed(ctx context.Context, since ident.Point, o intercept.Origin) [][]target.Range {
-	if since.IsZero() || s.opt.Changes == nil {
-		return nil
+// fill copies the blocks that differ from o. Unless since is zero, it compares only those that have changed since that point. The caller
+// checks the state hashes, which the directory computes itself.
+func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since ident.Point) error {
+	var done, total int64
+	progress := func(n int64) {
+		if done += n; s.opt.Report != nil {
+			s.opt.Report(StepFilling, done, total)
+		}
 	}
-	out := make([][]target.Range, len(o.Volumes))
+	sources, changes := make([]*blocksync.Source, len(o.Volumes)), make([]*blocksync.Changes, len(o.Volumes))
 	for i, v := range o.Volumes {
-		for off := int64(0); off < v.Size; {
-			ranges, end, err := s.opt.Changes.Changes(ctx, since, o.Point, v.ID, off)
-			if err != nil || end <= off {
-				return nil // a full comparison finds the changes too
-			}
-			out[i], off = joined(out[i], ranges), end
+		sources[i] = s.opt.Content.Source(o.Point, chain.VolumeState{Volume: v.ID, Size: v.Size, State: v.State}, nearVolume{s.opt.Near, v.ID})
+		if !since.IsZero() {
+			changes[i], _ = sources[i].ChangesSince(ctx, rpc.FromPoint(since)) // a full comparison finds the changes too
+		}
+		if changes[i] != nil {
+			total += changes[i].Bytes
+		} else {
+			total += v.Size
 		}
 	}
-	return out
-}
-
-// joinedGapBytes is the gap below which two ranges are merged, because fetching the leaves of the gap is cheaper than a
-// second request.
-const joinedGapBytes = 1 << 20
-
-// joined appends ranges to out, merging those less than joinedGapBytes apart. All ranges must lie after those in out.
-func joined(out, ranges []target.Range) []target.Range {
-	for _, r := range ranges {
-		if n := len(out); n > 0 && r.Off-(out[n-1].Off+out[n-1].Len) < joinedGapBytes {
-			out[n-1].Len = r.Off + r.Len - out[n-1].Off
-			continue
-		}
-		out = append(out, r)
-	}
-	return out
-}
-
-// compare copies the blocks that differ within ranges, which is indexed by volume. If ranges is nil, it compares all
-// volumes in full.
-func (s *IncrementalRestore) compare(ctx context.Context, o intercept.Origin, ranges [][]target.Range) error {
-	if ranges == nil {
-		for _, v := range o.Volumes {
-			ranges = append(ranges, []target.Range{{Len: v.Size}})
-		}
-	}
-	s.mu.Lock()
-	s.done, s.total = 0, 0
-	for _, l := range ranges {
-		for _, r := range l {
-			s.total += r.Len
-		}
-	}
-	s.mu.Unlock()
-	s.report(0) // the first blocks may take a while
+	progress(0) // the first blocks may take a while
 	for i, v := range o.Volumes {
-		if err := s.volume(ctx, o.Point, i, v, ranges[i]); err != nil {
+		var err error
+		if dst := s.destination(i, v, progress); s.opt.HashesOnly {
+			err = s.copyLeaves(ctx, &PointView{ctx, s.opt.Content, o.Point, v.ID, v.Size}, i, dst)
+		} else {
+			err = sources[i].Sync(ctx, dst, changes[i])
+		}
+		fetched, near := sources[i].Totals()
+		s.fetched, s.near = s.fetched+fetched, s.near+near
+		if err != nil && !errors.Is(err, blocksync.ErrMismatch) {
 			return fmt.Errorf("restoring volume %s from %s: %w", v.Name, o.Point, err)
 		}
 	}
 	return nil
 }
 
-func (s *IncrementalRestore) volume(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, ranges []target.Range) (err error) {
-	reads, ctx := errgroup.WithContext(ctx)
-	reads.SetLimit(readsInFlight)
-	remote := &PointView{ctx, s.opt.Content, p, v.ID, v.Size}
-	comparison := blockdiff.Comparison{
-		Point: remote.Leaves(),
-		Other: func(_ context.Context, first, count int64) ([]leaf.Leaf, error) {
+// nearVolume is one volume of RestoreOptions.Near.
+type nearVolume struct {
+	read func(v ident.VolumeID, p []byte, off int64) bool
+	id   ident.VolumeID
+}
+
+func (v nearVolume) ReadAt(p []byte, off int64) error {
+	if v.read == nil || !v.read(v.id, p, off) {
+		return blockdiff.ErrUnreadable
+	}
+	return nil
+}
+
+// destination returns volume number i of the directory.
+func (s *IncrementalRestore) destination(i int, v intercept.OriginVolume, progress func(n int64)) blocksync.Destination {
+	dst := blocksync.Destination{
+		Size:     v.Size,
+		Progress: progress,
+		Write:    func(off, n int64, data []byte) error { return s.write(i, v, off, n, data) },
+		DataFrom: func(off, end int64) int64 {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.into.DataFrom(i, off, end)
+		},
+		Leaves: func(_ context.Context, first, count int64) ([]leaf.Leaf, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return s.into.Leaves(i, first, int(count))
 		},
-		BatchBlocks: leavesAtOnce,
-		Visit: func(first int64, want, have []leaf.Leaf) error {
+	}
+	if s.skipDamage {
+		dst.Lost = func(block target.Range, want leaf.Leaf) error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.noteLostLocked(v.Name, block.Off, block.Len)
+			return s.into.MarkLost(i, block.Off, want)
+		}
+	}
+	return dst
+}
+
+func (s *IncrementalRestore) write(i int, v intercept.OriginVolume, off, n int64, data []byte) error {
+	if data == nil {
+		data = make([]byte, n)
+	} else if s.opt.CheckSpace != nil {
+		if err := s.opt.CheckSpace(n); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for at := 0; ; { // the point may have blocks that its gateway had lost
+		skip, length := poison.Find(v.ID, data[at:])
+		if length == 0 || !s.skipDamage {
+			return s.into.WriteAt(i, data, off)
+		}
+		s.noteLostLocked(v.Name, off+int64(at+skip), int64(length))
+		at += skip + length
+	}
+}
+
+// copyLeaves gives dst, which is volume number i, the leaves of remote without its content.
+func (s *IncrementalRestore) copyLeaves(ctx context.Context, remote *PointView, i int, dst blocksync.Destination) error {
+	comparison := blockdiff.Comparison{
+		Point: remote.Leaves(), Other: dst.Leaves, BatchBlocks: leavesAtOnce, Progress: dst.Progress,
+		Skip: func(off, end int64) int64 { return remote.holeBlocks(off, dst.DataFrom(off, end)) },
+		Visit: func(first int64, want, have []leaf.Leaf) (err error) {
 			for at, run := range blockdiff.Runs(want, have) {
-				reads.Go(func() error { return s.copyRun(ctx, p, i, v, (first+at)*leaf.BlockSize, run) })
+				if off := (first + at) * leaf.BlockSize; run[0] == 0 {
+					err = dst.Write(off, min(int64(len(run))*leaf.BlockSize, dst.Size-off), nil)
+				} else {
+					err = s.into.StoreLeaves(i, off, run)
+				}
+				if err != nil {
+					return err
+				}
 			}
 			return nil
 		},
-		Skip:     func(off, end int64) int64 { return remote.holeBlocks(off, s.dataFrom(i, off, end)) },
-		Progress: s.report,
 	}
-	for _, r := range ranges {
-		if err = comparison.Run(ctx, r.Off, min(r.Off+r.Len, v.Size)); err != nil {
-			break
-		}
-	}
-	return errors.Join(reads.Wait(), err)
-}
-
-func (s *IncrementalRestore) dataFrom(i int, off, end int64) int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.into.DataFrom(i, off, end)
-}
-
-// copyRun writes one run of blocks, whose leaves must equal want. It takes blocks from opt.Near where possible and
-// otherwise from the provider. A run of zeroes needs no read.
-func (s *IncrementalRestore) copyRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
-	if s.opt.HashesOnly && want[0] != 0 {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.into.StoreLeaves(i, off, want)
-	}
-	b := make([]byte, min(int64(len(want))*leaf.BlockSize, v.Size-off))
-	fetched, near := 0, 0
-	if want[0] != 0 {
-		if s.opt.CheckSpace != nil {
-			if err := s.opt.CheckSpace(int64(len(b))); err != nil {
-				return err
-			}
-		}
-		var err error
-		if fetched, err = s.readRun(ctx, p, v, off, b, want); s.skipDamage && errors.Is(err, rpc.ErrDamaged) {
-			return s.copyDamagedRun(ctx, p, i, v, off, want)
-		} else if err != nil {
-			return err
-		}
-		near = len(b) - fetched
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.fetched, s.near = s.fetched+int64(fetched), s.near+int64(near)
-	for at := 0; ; { // the point may have blocks that its gateway had lost
-		skip, n := poison.Find(v.ID, b[at:])
-		if n == 0 || !s.skipDamage {
-			return s.into.WriteAt(i, b, off)
-		}
-		s.noteLostLocked(v.Name, off+int64(at+skip), int64(n))
-		at += skip + n
-	}
-}
-
-// copyDamagedRun halves a run that the provider cannot read, until only the damaged blocks remain.
-func (s *IncrementalRestore) copyDamagedRun(ctx context.Context, p ident.Point, i int, v intercept.OriginVolume, off int64, want []leaf.Leaf) error {
-	if half := len(want) / 2; half > 0 {
-		if err := s.copyRun(ctx, p, i, v, off, want[:half]); err != nil {
-			return err
-		}
-		return s.copyRun(ctx, p, i, v, off+int64(half)*leaf.BlockSize, want[half:])
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.noteLostLocked(v.Name, off, min(leaf.BlockSize, v.Size-off))
-	return s.into.MarkLost(i, off, want[0])
+	return comparison.Run(ctx, 0, dst.Size)
 }
 
 // noteLostLocked adds a range to the result. Volumes are filled one after another.
@@ -307,51 +275,4 @@ func (s *IncrementalRestore) noteLostLocked(volume string, off, n int64) {
 		s.lost = append(s.lost, LostBlocks{Volume: volume})
 	}
 	s.lost[len(s.lost)-1].Ranges.Add(off, n)
-}
-
-// readRun fills b with the content at off, and returns the number of bytes that came from the provider.
-func (s *IncrementalRestore) readRun(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) (fetched int, err error) {
-	right := make([]bool, len(want))
-	if s.opt.Near != nil && s.opt.Near(v.ID, b, off) {
-		for j, l := range want {
-			right[j] = leaf.Of(blockdiff.Block(b, j)) == l
-		}
-	}
-	for j := 0; j < len(want); {
-		end := j
-		for end < len(want) && !right[end] {
-			end++
-		}
-		if end > j {
-			run := b[j*leaf.BlockSize : min(end*leaf.BlockSize, len(b))]
-			if err := s.fetch(ctx, p, v, off+int64(j)*leaf.BlockSize, run, want[j:end]); err != nil {
-				return fetched, err
-			}
-			fetched += len(run)
-		}
-		j = max(end, j+1)
-	}
-	return fetched, nil
-}
-
-// fetch reads the content at off from the provider into b, after verifying it against want.
-func (s *IncrementalRestore) fetch(ctx context.Context, p ident.Point, v intercept.OriginVolume, off int64, b []byte, want []leaf.Leaf) error {
-	got, err := s.opt.Content.ReadPoint(ctx, p, v.ID, off, len(b))
-	if err != nil {
-		return err
-	}
-	if err := blockdiff.Check(got, off, want); err != nil {
-		return fmt.Errorf("%w: %w", intercept.ErrRestored, err)
-	}
-	copy(b, got)
-	return nil
-}
-
-func (s *IncrementalRestore) report(n int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.done += n
-	if s.opt.Report != nil {
-		s.opt.Report(StepFilling, s.done, s.total)
-	}
 }

@@ -10,13 +10,15 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/checkpoint"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -160,21 +162,34 @@ func TestFillingOnABadDisk(t *testing.T) {
 }
 
 // lying reports too few changes, or none.
-type lying struct{ err error }
+type lying struct {
+	*store
+	storeConn
+	err error
+}
 
-func (l lying) Changes(_ context.Context, _, _ ident.Point, _ ident.VolumeID, _ int64) ([]target.Range, int64, error) {
-	return nil, 4 << 20, l.err
+func (l lying) Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source {
+	l.storeConn = storeConn{store: l.store, point: p, volume: v.Volume}
+	return blocksync.SourceAt(l, p, v, near)
+}
+
+func (l lying) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	if changes, ok := reply.(*rpc.ChangedBlocksReply); ok {
+		changes.Next = 4 << 20
+		return l.err
+	}
+	return l.storeConn.Invoke(ctx, method, request, reply)
 }
 
 // If the provider omits changes, the state hash reveals that.
 func TestFillingIsNotLiedTo(t *testing.T) {
-	for name, c := range map[string]Changes{"too few": lying{}, "none": lying{errors.New("injected")}} {
+	for name, err := range map[string]error{"too few": nil, "none": errors.New("injected")} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			v := r.volume("v", 4<<20)
 			r.start()
 			s := r.standbyOf(t.TempDir()+"/x", nil)
-			s.opt.Changes = c
+			s.opt.Content = lying{store: r.store, err: err}
 			defer s.Close()
 			for i := range 3 {
 				if err := v.WriteAt(bytes.Repeat([]byte{byte(i + 1)}, 4096), int64(i)<<20, false); err != nil {

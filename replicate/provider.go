@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -87,7 +88,9 @@ type Remote struct {
 }
 
 // NewRemote returns a Provider that uses c. The caller remains responsible for closing c.
-func NewRemote(c *rpc.Client) *Remote { return &Remote{client: c, calls: rpc.NewProviderClient(c)} }
+func NewRemote(c *rpc.Client) *Remote {
+	return &Remote{client: c, calls: blocksync.NewProviderClient(c)}
+}
 
 func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, error) {
 	reply, err := r.calls.OpenSession(ctx, &rpc.OpenSessionRequest{

@@ -36,9 +36,6 @@ type RestoreOptions struct {
 	// HashesOnly restores no content, and makes the group keep intercept.HashesOnly. It must then be protected as the copy of a VM.
 	HashesOnly bool
 
-	// Changes is optional. It lists the differences between points, so that an IncrementalRestore compares only those ranges.
-	Changes Changes
-
 	// Images describes the disks of Continue. The provider refuses the takeover if they do not fit the group's volumes.
 	Images []chain.Image
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 
@@ -142,16 +141,6 @@ func Decode(b []byte) []leaf.Leaf {
 		out[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
 	}
 	return out
-}
-
-// Check returns an error unless the blocks of data, which was read from a point at byte off, have the leaves want.
-func Check(data []byte, off int64, want []leaf.Leaf) error {
-	for i, l := range want {
-		if have := leaf.Of(Block(data, i)); have != l {
-			return fmt.Errorf("block at %d came with leaf %x, the point has %x", off+int64(i)*leaf.BlockSize, have, l)
-		}
-	}
-	return nil
 }
 
 // Blocks returns the number of blocks in size bytes, counting a partial one.

@@ -2,7 +2,6 @@ package blocksync
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,10 +14,8 @@ import (
 	"github.com/weirstor/weir/target/ranges"
 )
 
-// ErrMismatch means that a disk does not have the point's content after the differences were written.
-var ErrMismatch = errors.New("the disk does not match the state hash of the recovery point")
-
-// Disk is the destination of a Source. Its methods are called concurrently, for different blocks.
+// Disk is a destination that has no checksums of its own and cannot mark blocks as lost.
+// Its methods are called concurrently, for different blocks.
 type Disk interface {
 	SparseReader
 	WriteAt(p []byte, off int64) error
@@ -48,95 +45,48 @@ func (s *Source) KnownLost(ctx context.Context, d *Difference) (lost ranges.Set,
 // bytes that have no good copy, and returns their ranges. progress is called with the size of each batch, one call at a time.
 func (s *Source) Apply(ctx context.Context, disk Disk, d *Difference, progress func(n int64)) (lost ranges.Set, err error) {
 	var mu sync.Mutex
-	state := d.state
-	verified := func(write func(context.Context, Disk, []int64) (loss, error)) func(context.Context, []int64) error {
-		return func(ctx context.Context, blocks []int64) error {
-			before, err := s.hash(disk, blocks)
-			if err != nil {
-				return err
-			}
-			l, err := write(ctx, disk, blocks)
-			if err != nil {
-				return err
-			}
-			after, err := s.hash(disk, blocks)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			state, lost = state.Plus(s.replace(blocks, before, after)).Plus(l.state), append(lost, l.ranges...)
-			progress(int64(len(blocks)) * leaf.BlockSize)
-			return nil
+	noteLost := func(x target.Range) {
+		mu.Lock()
+		defer mu.Unlock()
+		lost = append(lost, x)
+	}
+	dst := s.destination(disk)
+	dst.Progress = progress
+	dst.Write = func(off, n int64, data []byte) error {
+		for at, length := poison.Find(s.volume, data); length > 0; at, length = poison.Find(s.volume, data) {
+			clear(data[at:][:length])
+			noteLost(target.Range{Off: off + int64(at), Len: int64(length)})
 		}
+		return s.writeVerified(ctx, disk, off, n, data)
 	}
-	if err := inParallel(ctx, batches(&d.zero, compareBlocks), verified(s.writeZeroes)); err != nil {
+	dst.Lost = func(x target.Range, _ leaf.Leaf) error {
+		noteLost(x)
+		return s.writeVerified(ctx, disk, x.Off, x.Len, nil)
+	}
+	err = s.transfer(ctx, dst, func(_ context.Context, write func(*Difference)) error {
+		write(d)
+		return nil
+	})
+	if err != nil {
 		return nil, err
-	}
-	if err := inParallel(ctx, batches(&d.data, readBlocks), verified(s.writeData)); err != nil {
-		return nil, err
-	}
-	if state != s.state {
-		return nil, fmt.Errorf("%w: found %v, want %v", ErrMismatch, state, s.state)
 	}
 	return ranges.Union(lost), disk.Flush()
 }
 
-// loss describes the bytes of a batch that were replaced by zeroes.
-type loss struct {
-	ranges []target.Range
-	state  leaf.State // the difference that this makes to the state hash
-}
-
-func (s *Source) writeZeroes(_ context.Context, disk Disk, blocks []int64) (loss, error) {
-	for _, run := range runsOf(blocks) {
-		x := bytesOf(run, s.size)
-		if err := disk.Zero(x.Off, x.Len); err != nil {
-			return loss{}, fmt.Errorf("zeroing %d bytes at %d: %w", x.Len, x.Off, err)
-		}
+// writeVerified writes data, or zeroes if it is nil, and reads the range back.
+func (s *Source) writeVerified(ctx context.Context, disk Disk, off, n int64, data []byte) (err error) {
+	want := make([]leaf.Leaf, blockdiff.Blocks(n))
+	if data == nil {
+		err = disk.Zero(off, n)
+	} else {
+		want, err = appendLeaves(want[:0], data), disk.WriteAt(data, off)
 	}
-	return loss{}, nil
-}
-
-func (s *Source) writeData(ctx context.Context, disk Disk, blocks []int64) (l loss, err error) {
-	data, err := s.salvage(ctx, blocks, &l)
 	if err != nil {
-		return l, err
+		return fmt.Errorf("writing %d bytes at %d: %w", n, off, err)
 	}
-	for i, b := range blocks {
-		block := blockdiff.Block(data, i)
-		for at, n := poison.Find(s.volume, block); n > 0; at, n = poison.Find(s.volume, block) {
-			poisoned := leaf.Of(block)
-			clear(block[at : at+n])
-			l.state = l.state.Replace(s.volume, uint64(b), leaf.Of(block), poisoned)
-			l.ranges = append(l.ranges, target.Range{Off: b*leaf.BlockSize + int64(at), Len: int64(n)})
-		}
+	have, err := s.destination(disk).hash(ctx, sequence(off/leaf.BlockSize, blockdiff.Blocks(off+n)))
+	if err == nil && !slices.Equal(have, want) {
+		return fmt.Errorf("%w: the %d bytes at %d differ from those that were written", ErrMismatch, n, off)
 	}
-	for off, p := range s.pieces(blocks, data) {
-		if err := disk.WriteAt(p, off); err != nil {
-			return l, fmt.Errorf("writing %d bytes at %d: %w", len(p), off, err)
-		}
-	}
-	return l, nil
-}
-
-// salvage is like content, but returns zeroes for the damaged blocks, which it finds by bisection and adds to l.
-func (s *Source) salvage(ctx context.Context, blocks []int64, l *loss) ([]byte, error) {
-	data, err := s.content(ctx, blocks)
-	if !errors.Is(err, rpc.ErrDamaged) {
-		return data, err
-	}
-	if len(blocks) == 1 {
-		want, err := s.leaves(ctx, runsOf(blocks))
-		l.state, l.ranges = l.state.Replace(s.volume, uint64(blocks[0]), 0, want[0]), append(l.ranges, bytesOf(runsOf(blocks)[0], s.size))
-		return make([]byte, leaf.BlockSize), err
-	}
-	for half := range slices.Chunk(blocks, (len(blocks)+1)/2) {
-		part, err := s.salvage(ctx, half, l)
-		if err != nil {
-			return nil, err
-		}
-		data = append(data, part...)
-	}
-	return data, nil
+	return err
 }

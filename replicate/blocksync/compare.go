@@ -1,8 +1,10 @@
 package blocksync
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -30,7 +32,8 @@ type Difference struct {
 	Compared int64 // bytes that were hashed to find it
 
 	data, zero roaring64.Bitmap // the blocks, by their content at the point
-	state      leaf.State       // of the disk
+	state      leaf.State       // of the disk without these blocks
+	equal      int64            // in one step of a comparison, the bytes that need no write
 	size       int64            // of the volume
 }
 
@@ -76,38 +79,36 @@ func batches(set *roaring64.Bitmap, n int) iter.Seq[[]int64] {
 // batchesInFlight keeps the disk, the link and the node busy at the same time.
 const batchesInFlight = 4
 
-// inParallel calls f for several batches at a time, until one call fails.
-func inParallel(ctx context.Context, all iter.Seq[[]int64], f func(context.Context, []int64) error) error {
-	workers, working := errgroup.WithContext(ctx)
-	workers.SetLimit(batchesInFlight)
-	for blocks := range all {
-		if working.Err() != nil {
-			break
-		}
-		workers.Go(func() error { return f(working, blocks) })
-	}
-	if err := workers.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
+// Compare reads all of a disk, except for its holes. progress is called with the bytes compared so far, one call at a time.
+func (s *Source) Compare(ctx context.Context, disk SparseReader, progress func(done int64)) (*Difference, error) {
+	return s.difference(ctx, disk, nil, progress)
 }
 
-// Compare reads all of a disk, except for its holes. progress is called with the offset reached, one call at a time.
-func (s *Source) Compare(ctx context.Context, disk SparseReader, progress func(off int64)) (*Difference, error) {
-	var failed error
-	d, err := s.compare(ctx, disk, func(yield func([]int64) bool) {
-		for first, end := int64(0), blockdiff.Blocks(s.size); first < end; first += compareBlocks {
-			first, failed = s.skipHole(ctx, disk, first)
-			progress(min(first*leaf.BlockSize, s.size))
-			if failed != nil || !yield(sequence(first, min(first+compareBlocks, end))) {
-				return
-			}
-		}
-	})
+// CompareSince is like Compare for a disk that holds the volume at the older point since, where its state hash was state. It reads only
+// the blocks that have changed since then.
+func (s *Source) CompareSince(ctx context.Context, disk SparseReader, since *rpc.Point, state leaf.State) (*Difference, error) {
+	changes, err := s.ChangesSince(ctx, since)
 	if err != nil {
 		return nil, err
 	}
-	return d, failed
+	changes.State = state
+	return s.difference(ctx, disk, changes, func(int64) {})
+}
+
+// difference adds up the steps of a comparison.
+func (s *Source) difference(ctx context.Context, disk SparseReader, changes *Changes, progress func(done int64)) (*Difference, error) {
+	d, done := &Difference{size: s.size}, int64(0)
+	return d, s.compare(ctx, s.destination(disk), changes, func(step *Difference) {
+		d.data.Or(&step.data)
+		d.zero.Or(&step.zero)
+		d.state, d.Compared = d.state.Plus(step.state), d.Compared+step.Compared
+		done += step.equal + step.Bytes()
+		progress(min(done, s.size))
+	})
+}
+
+func (s *Source) destination(disk SparseReader) Destination {
+	return Destination{Size: s.size, DataFrom: disk.DataFrom, Read: disk.ReadAt}
 }
 
 func sequence(first, end int64) (blocks []int64) {
@@ -117,110 +118,97 @@ func sequence(first, end int64) (blocks []int64) {
 	return blocks
 }
 
-// skipHole returns the block at which a long hole ends that both sides have at the block first. Without one, it returns first.
-func (s *Source) skipHole(ctx context.Context, disk SparseReader, first int64) (int64, error) {
-	const requestBytesMax = 1 << 40
-	off := first * leaf.BlockSize
-	n := disk.DataFrom(off, min(s.size, off+requestBytesMax)) - off
-	if n < compareBlocks*leaf.BlockSize {
-		return first, nil
+// compare compares the changes, or everything if changes is nil. It calls visit with the result of each step, one call at a time.
+func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes, visit func(*Difference)) error {
+	var mu sync.Mutex
+	report := func(d *Difference) {
+		mu.Lock()
+		defer mu.Unlock()
+		visit(d)
 	}
-	reply, err := s.extents(ctx, &rpc.PointExtentsRequest{Offset: off, Length: n, Limit: 2})
-	if list := reply.GetExtents(); len(list) > 0 && target.ExtentKind(list[0].GetKind()) != target.Data {
-		first += min(max(list[0].GetLength(), 0), n) / leaf.BlockSize
+	workers, working := errgroup.WithContext(ctx)
+	workers.SetLimit(batchesInFlight)
+	all := s.outsideHoles(working, dst, func(n int64) { report(&Difference{equal: n}) })
+	if changes != nil {
+		all = batches(&changes.blocks, compareBlocks)
+		report(&Difference{state: changes.State})
 	}
-	return first, err
+	for blocks := range all {
+		if working.Err() != nil {
+			break
+		}
+		workers.Go(func() error {
+			d, err := s.compareBatch(working, dst, blocks, changes != nil)
+			if err == nil {
+				report(d)
+			}
+			return err
+		})
+	}
+	return cmp.Or(workers.Wait(), ctx.Err())
 }
 
-// CompareSince is like Compare for a disk that holds the volume at the older point since, where its state hash was state. It reads only
-// the blocks that have changed since then.
-func (s *Source) CompareSince(ctx context.Context, disk SparseReader, since *rpc.Point, state leaf.State) (*Difference, error) {
-	changed, err := s.changedSince(ctx, since)
+// outsideHoles yields the blocks of dst in batches, except for long holes that both sides have, whose bytes it passes to skipped.
+func (s *Source) outsideHoles(ctx context.Context, dst Destination, skipped func(n int64)) iter.Seq[[]int64] {
+	return func(yield func([]int64) bool) {
+		for first, end := int64(0), blockdiff.Blocks(dst.Size); first < end; first += compareBlocks {
+			off, hole := first*leaf.BlockSize, int64(0)
+			if data := dst.DataFrom(off, min(dst.Size, off+extentBytesMax)); data-off >= compareBlocks*leaf.BlockSize {
+				hole = (s.DataFrom(ctx, off, data) - off) / leaf.BlockSize
+			}
+			skipped(hole * leaf.BlockSize)
+			if first += hole; !yield(sequence(first, min(first+compareBlocks, end))) {
+				return
+			}
+		}
+	}
+}
+
+// compareBatch compares some blocks. The state hash of the result is the share of the equal blocks. If counted is set, the caller
+// already has the share of all blocks, and the result only removes that of the differing ones.
+func (s *Source) compareBatch(ctx context.Context, dst Destination, blocks []int64, counted bool) (*Difference, error) {
+	have, err := dst.hash(ctx, blocks)
 	if err != nil {
 		return nil, err
 	}
-	d, err := s.compare(ctx, disk, batches(changed, compareBlocks))
-	d.state = state
+	inside, _ := slices.BinarySearch(blocks, blockdiff.Blocks(s.size))
+	data, zero, err := s.differing(ctx, blocks[:inside], have[:inside])
+	d := &Difference{Compared: int64(len(blocks)) * leaf.BlockSize, size: dst.Size}
+	for i, b := range blocks {
+		if !counted {
+			d.state = d.state.Replace(s.volume, uint64(b), 0, have[i])
+		}
+		if _, found := slices.BinarySearch(data, b); found {
+			d.data.Add(uint64(b))
+		} else if _, found := slices.BinarySearch(zero, b); found || i >= inside && have[i] != 0 {
+			d.zero.Add(uint64(b))
+		} else {
+			d.equal += sizeOf(blocks[i:i+1], dst.Size)
+			continue
+		}
+		d.state = d.state.Replace(s.volume, uint64(b), have[i], 0)
+	}
 	return d, err
 }
 
-// BytesChangedSince returns the size of the blocks that have changed since an older point.
-func (s *Source) BytesChangedSince(ctx context.Context, since *rpc.Point) (int64, error) {
-	changed, err := s.changedSince(ctx, since)
-	if err != nil {
-		return 0, err
+// hash returns the leaves of some blocks.
+func (dst Destination) hash(ctx context.Context, blocks []int64) ([]leaf.Leaf, error) {
+	source := dst.Leaves
+	if source == nil {
+		source = blockdiff.Hashed(dst.Read, dst.Size, make([]byte, min(len(blocks)*leaf.BlockSize, blockdiff.RunBytesMax)))
 	}
-	return int64(changed.GetCardinality()) * leaf.BlockSize, nil
-}
-
-func (s *Source) changedSince(ctx context.Context, since *rpc.Point) (*roaring64.Bitmap, error) {
-	changed := roaring64.New()
-	for off := int64(0); off < s.size; {
-		request := &rpc.ChangedBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Since: since, Offset: off}
-		reply, err := call(ctx, s, request, rpc.BlocksClient.ChangedBlocks, Server.ChangedBlocks)
-		if err != nil {
-			return nil, err
+	leaves := make([]leaf.Leaf, len(blocks))
+	for at, x := range pieces(blocks, dst.Size) {
+		if dst.Leaves == nil && x.Len == blockdiff.RunBytesMax && dst.DataFrom(x.Off, x.End()) == x.End() {
+			continue
 		}
-		runs, err := decodeRuns(reply.GetBlocks(), blocksMax)
-		if err != nil || reply.GetNext() <= off {
-			return nil, fmt.Errorf("the provider's list of changes at %d is invalid", off)
+		part, err := source(ctx, x.Off/leaf.BlockSize, blockdiff.Blocks(x.Len))
+		if errors.As(err, new(*target.MediumError)) {
+			part = slices.Repeat([]leaf.Leaf{leaf.Bad}, int(blockdiff.Blocks(x.Len)))
+		} else if err != nil {
+			return nil, fmt.Errorf("reading %d bytes at %d: %w", x.Len, x.Off, err)
 		}
-		for _, r := range runs.Within(0, blockdiff.Blocks(s.size)) {
-			changed.AddRange(uint64(r.Off), uint64(r.End()))
-		}
-		off = reply.GetNext()
-	}
-	return changed, nil
-}
-
-// compare compares some blocks. The state hash of the result covers only these.
-func (s *Source) compare(ctx context.Context, disk SparseReader, all iter.Seq[[]int64]) (*Difference, error) {
-	var mu sync.Mutex
-	d := &Difference{size: s.size}
-	return d, inParallel(ctx, all, func(ctx context.Context, blocks []int64) error {
-		have, err := s.hash(disk, blocks)
-		if err != nil {
-			return err
-		}
-		data, zero, err := s.differing(ctx, blocks, have)
-		state := s.replace(blocks, make([]leaf.Leaf, len(have)), have)
-		mu.Lock()
-		defer mu.Unlock()
-		for _, b := range data {
-			d.data.Add(uint64(b))
-		}
-		for _, b := range zero {
-			d.zero.Add(uint64(b))
-		}
-		d.state, d.Compared = d.state.Plus(state), d.Compared+int64(len(blocks))*leaf.BlockSize
-		return err
-	})
-}
-
-// replace returns the change of the state hash when the leaves of some blocks change.
-func (s *Source) replace(blocks []int64, before, after []leaf.Leaf) (change leaf.State) {
-	for i, b := range blocks {
-		change = change.Replace(s.volume, uint64(b), before[i], after[i])
-	}
-	return change
-}
-
-// hash returns the leaves of some blocks of a disk.
-func (s *Source) hash(disk SparseReader, blocks []int64) ([]leaf.Leaf, error) {
-	const step = 256
-	leaves, buf := make([]leaf.Leaf, 0, len(blocks)), make([]byte, min(len(blocks), step)*leaf.BlockSize)
-	for part := range slices.Chunk(blocks, step) {
-		for _, run := range runsOf(part) {
-			x := bytesOf(run, s.size)
-			if run.Len == step && disk.DataFrom(x.Off, x.End()) == x.End() {
-				leaves = leaves[:len(leaves)+step]
-				continue
-			}
-			if err := disk.ReadAt(buf[:x.Len], x.Off); err != nil {
-				return nil, fmt.Errorf("reading %d bytes at %d: %w", x.Len, x.Off, err)
-			}
-			leaves = appendLeaves(leaves, buf[:x.Len])
-		}
+		copy(leaves[at/leaf.BlockSize:], part)
 	}
 	return leaves, nil
 }
@@ -302,8 +290,13 @@ func (s *Source) exactSpan(ctx context.Context, blocks []int64, have []leaf.Leaf
 	return x, err
 }
 
+// Leaves returns the source of the volume's leaves. Blocks beyond its end are zero.
+func (s *Source) Leaves() blockdiff.Source {
+	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		return s.leaves(ctx, ranges.Set{{Off: first, Len: count}})
+	}, s.size)
+}
+
 func (s *Source) leaves(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	return s.localServer().leaves(ctx, s.point, s.volume.UUID[:], runs)
 }

@@ -5,6 +5,8 @@
 // leaf in the spans that differ, and checks the blocks that seem equal with another sum. The differing blocks are then fetched in
 // large batches, which are compressed as a whole.
 //
-// The result does not depend on these short hashes: every written block is read back, and the state hash of the disk must then equal
-// that of the point.
+// The result does not depend on these short hashes: the equal and the fetched blocks together must have the state hash of the point.
+//
+// Source.Sync fetches while it compares, for a gateway's volumes. Source.Compare and Source.Apply are separate steps for the images of
+// a VM, where the differences are checked before the first write, and every written block is read back.
 package blocksync

@@ -5,6 +5,9 @@ import (
 	"iter"
 	"slices"
 
+	"google.golang.org/grpc"
+
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -27,18 +30,50 @@ func (s *Source) ReadAt(ctx context.Context, p []byte, off int64) error {
 	return nil
 }
 
-// pieces yields the offset of each run of the blocks, and its part of data, which holds the blocks one after another.
-func (s *Source) pieces(blocks []int64, data []byte) iter.Seq2[int64, []byte] {
-	return func(yield func(int64, []byte) bool) {
-		rest := data
-		for _, run := range runsOf(blocks) {
-			x := bytesOf(run, s.size)
-			if !yield(x.Off, rest[:x.Len]) {
+// NewProviderClient returns a client whose ReadPoint is compressed on the link.
+func NewProviderClient(conn grpc.ClientConnInterface) rpc.ProviderClient {
+	return compressedReads{rpc.NewProviderClient(conn), conn}
+}
+
+type compressedReads struct {
+	rpc.ProviderClient
+	conn grpc.ClientConnInterface
+}
+
+func (c compressedReads) ReadPoint(ctx context.Context, r *rpc.ReadPointRequest, _ ...grpc.CallOption) (*rpc.ReadPointReply, error) {
+	id, err := rpc.ToUUID(r.GetVolume())
+	if err != nil {
+		return nil, err
+	}
+	// The size of the volume is unknown, but only has to cover the read.
+	s := &Source{conn: c.conn, point: r.GetPoint(), volume: ident.VolumeID{UUID: id}, size: r.GetOffset() + int64(r.GetLength())}
+	data := make([]byte, r.GetLength())
+	return &rpc.ReadPointReply{Data: data}, s.ReadAt(ctx, data, r.GetOffset())
+}
+
+// pieces yields the byte ranges of some blocks of a volume, split at the multiples of blockdiff.RunBytesMax. Each comes with its offset
+// in a buffer that holds the blocks one after another.
+func pieces(blocks []int64, size int64) iter.Seq2[int64, target.Range] {
+	return func(yield func(int64, target.Range) bool) {
+		start := 0
+		for i, b := range blocks {
+			if i+1 < len(blocks) && blocks[i+1] == b+1 && (b+1)*leaf.BlockSize%blockdiff.RunBytesMax != 0 {
+				continue
+			}
+			if !yield(int64(start)*leaf.BlockSize, bytesOf(target.Range{Off: blocks[start], Len: int64(i + 1 - start)}, size)) {
 				return
 			}
-			rest = rest[x.Len:]
+			start = i + 1
 		}
 	}
+}
+
+// sizeOf returns the bytes in some blocks of a volume, whose last block may be short.
+func sizeOf(blocks []int64, size int64) (n int64) {
+	for _, b := range blocks {
+		n += min(leaf.BlockSize, size-b*leaf.BlockSize)
+	}
+	return n
 }
 
 // content returns at most readBlocks blocks, one after another. It fetches only those that s.near lacks.
@@ -47,8 +82,8 @@ func (s *Source) content(ctx context.Context, blocks []int64) ([]byte, error) {
 		return s.fetch(ctx, blocks)
 	}
 	data := make([]byte, len(blocks)*leaf.BlockSize)
-	for off, p := range s.pieces(blocks, data) {
-		_ = s.near.ReadAt(p, off) // the hashes show what is usable
+	for at, x := range pieces(blocks, s.size) {
+		_ = s.near.ReadAt(data[at:][:x.Len], x.Off) // the hashes show what is usable
 	}
 	if leaf.IsZero(data) {
 		return s.fetch(ctx, blocks)
@@ -61,6 +96,7 @@ func (s *Source) content(ctx context.Context, blocks []int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.reused.Add(sizeOf(blocks, s.size) - sizeOf(missing, s.size))
 	place := func(b int64) []byte {
 		i, _ := slices.BinarySearch(blocks, b)
 		return blockdiff.Block(data, i)
@@ -83,6 +119,7 @@ func (s *Source) fetch(ctx context.Context, blocks []int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.fetched.Add(sizeOf(blocks, s.size))
 	s.received.Add(int64(len(reply.GetData())))
 	return expand(reply.GetData(), len(blocks)*leaf.BlockSize)
 }

@@ -12,7 +12,9 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 )
 
 // callTimeout lets the batches in flight cross a link of 500 kbit/s, and a node restart.
@@ -32,17 +34,31 @@ type Source struct {
 	state  leaf.State
 	near   Reader
 
-	received atomic.Int64
+	received, fetched, reused atomic.Int64
 }
 
-// NewSource returns the source for the volume v at a point. near may be nil. Otherwise, its blocks are used instead of the provider's
-// where their hashes match, so it may have any content, and may change or fail.
+// SourceAt returns the source for the volume v at a point. Its calls wait for the provider until their context ends. near may be nil.
+// Otherwise, its blocks are used instead of the provider's where their hashes match, so it may have any content, and may change or fail.
+func SourceAt(conn grpc.ClientConnInterface, point ident.Point, v chain.VolumeState, near Reader) *Source {
+	return &Source{conn: conn, point: rpc.FromPoint(point), volume: v.Volume, size: v.Size, state: v.State, near: near}
+}
+
+// NewSource is like SourceAt for the provider's description of a volume. Each of its calls fails after callTimeout.
 func NewSource(conn grpc.ClientConnInterface, point *rpc.Point, v *rpc.VolumeState, near Reader) (*Source, error) {
 	id, err := rpc.ToUUID(v.GetVolume())
 	if err != nil || len(v.GetStateHash()) != 16 {
 		return nil, fmt.Errorf("the provider describes volume %s without a valid ID and state hash", v.GetName())
 	}
-	return &Source{conn: conn, point: point, volume: ident.VolumeID{UUID: id}, size: v.GetSize(), state: leaf.StateOf([16]byte(v.GetStateHash())), near: near}, nil
+	return &Source{conn: timeoutConn{conn}, point: point, volume: ident.VolumeID{UUID: id}, size: v.GetSize(),
+		state: leaf.StateOf([16]byte(v.GetStateHash())), near: near}, nil
+}
+
+type timeoutConn struct{ grpc.ClientConnInterface }
+
+func (c timeoutConn) Invoke(ctx context.Context, method string, request, reply any, opts ...grpc.CallOption) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return c.ClientConnInterface.Invoke(ctx, method, request, reply, opts...)
 }
 
 // State returns the volume's state hash.
@@ -51,12 +67,13 @@ func (s *Source) State() leaf.State { return s.state }
 // Received returns the compressed size of the blocks that were fetched so far.
 func (s *Source) Received() int64 { return s.received.Load() }
 
+// Totals returns the uncompressed size of the blocks that came from the provider so far, and of those that came from near.
+func (s *Source) Totals() (fetched, near int64) { return s.fetched.Load(), s.reused.Load() }
+
 // call makes a call of the service Blocks. For a node before release 0.4.0, the service runs on this side of the link.
 func call[Request, Reply any](ctx context.Context, s *Source, r Request, there func(rpc.BlocksClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
 	here func(Server, context.Context, Request) (Reply, error),
 ) (Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	reply, err := there(rpc.NewBlocksClient(s.conn), ctx, r)
 	if status.Code(err) == codes.Unimplemented {
 		return here(s.localServer(), ctx, r)
@@ -83,9 +100,25 @@ func (p remotePoints) ExplainPoint(ctx context.Context, r *rpc.ExplainPointReque
 	return p.calls.ExplainPoint(ctx, r)
 }
 
+// DataFrom returns the first offset in [off, end) at which the volume may have data, or end. A range counts as data if the provider
+// gives no usable answer. The requests start small, because the node scans much of the range of each.
+func (s *Source) DataFrom(ctx context.Context, off, end int64) int64 {
+	for step, stop := int64(compareBlocks*leaf.BlockSize), min(end, s.size); off < stop; step = min(16*step, extentBytesMax) {
+		reply, err := s.extents(ctx, &rpc.PointExtentsRequest{Offset: off, Length: min(step, stop-off), Limit: 2})
+		if err != nil || len(reply.GetExtents()) == 0 {
+			return off
+		}
+		for _, x := range reply.GetExtents() {
+			if target.ExtentKind(x.GetKind()) == target.Data || x.GetOffset() != off || x.GetLength() <= 0 {
+				return off
+			}
+			off += x.GetLength()
+		}
+	}
+	return end
+}
+
 func (s *Source) extents(ctx context.Context, r *rpc.PointExtentsRequest) (*rpc.PointExtentsReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	r.Point, r.Volume = s.point, s.volume.UUID[:]
 	return rpc.NewProviderClient(s.conn).PointExtents(ctx, r)
 }

@@ -10,9 +10,11 @@ import (
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/blocksync/pointtest"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/ranges"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -156,5 +158,69 @@ func TestLostBlocksAreNamed(t *testing.T) {
 	}
 	if !slices.Equal(known, p.Damaged[1:]) || !slices.Equal(lost, ranges.Set{p.Damaged[1], {Off: 66048, Len: 1024}}) || !bytes.Equal(disk, want) {
 		t.Errorf("known %v, lost %v", known, lost)
+	}
+}
+
+// destination returns m as a Destination that adds its progress to done.
+func (m memory) destination(done *int64) blocksync.Destination {
+	return blocksync.Destination{Size: int64(len(m)), DataFrom: m.DataFrom, Read: m.ReadAt, Progress: func(n int64) { *done += n },
+		Write: func(off, n int64, data []byte) error {
+			if n > blockdiff.RunBytesMax {
+				return errors.New("the write is too long")
+			}
+			return errors.Join(m.Zero(off, n), m.WriteAt(data, off))
+		}}
+}
+
+// A volume that has grown returns to an older point, with and without the list of changes.
+func TestSyncToOlderPoint(t *testing.T) {
+	for _, old := range []bool{false, true} {
+		p, before := &pointtest.Provider{Old: old}, random(1, 3<<20+512)
+		after, _ := changed(testenv.Rand(t), slices.Concat(before, random(2, 2<<20)))
+		a, since := commit(p, before, nil)
+		b, _ := commit(p, after, nil)
+		listed := must(b.ChangesSince(t.Context(), since))
+		listed.State = b.State()
+		for changes, total := range map[*blocksync.Changes]int64{nil: int64(len(after)), listed: listed.Bytes} {
+			disk, done := slices.Clone(after), int64(0)
+			err := a.Sync(t.Context(), disk.destination(&done), changes)
+			if err != nil || !bytes.Equal(disk, slices.Concat(before, make(memory, 2<<20))) || done != total {
+				t.Errorf("old node %t, with changes %t: progress %d of %d: %v", old, changes != nil, done, total, err)
+			}
+		}
+		if err := a.Sync(t.Context(), after.destination(new(int64)), &blocksync.Changes{State: b.State()}); !errors.Is(err, blocksync.ErrMismatch) {
+			t.Errorf("with incomplete changes: %v", err)
+		}
+	}
+}
+
+func TestSyncWithDamage(t *testing.T) {
+	p, want, disk := &pointtest.Provider{}, random(1, 1<<16), random(2, 1<<16)
+	s, _ := commit(p, want, nil)
+	dst := disk.destination(new(int64))
+	dst.Read = func([]byte, int64) error { return &target.MediumError{Err: target.ErrIO} }
+	if err := s.Sync(t.Context(), dst, nil); err != nil || !bytes.Equal(disk, want) {
+		t.Errorf("an unreadable destination was not rewritten: %v", err)
+	}
+	p.Damaged.Add(8192, 4096)
+	if err := s.Sync(t.Context(), dst, nil); !errors.Is(err, rpc.ErrDamaged) {
+		t.Errorf("a lost block was accepted: %v", err)
+	}
+}
+
+func TestReadPointIsCompressed(t *testing.T) {
+	text := bytes.Repeat([]byte("one more line\n"), 10_000)
+	for _, old := range []bool{false, true} {
+		p := &pointtest.Provider{Old: old}
+		info := p.Commit(map[string][]byte{"v": text})
+		for _, x := range []target.Range{{Len: int64(len(text))}, {Off: 4095, Len: 2}, {Off: 5000, Len: 70_000}, {Off: 7}} {
+			request := &rpc.ReadPointRequest{Point: info.Point, Volume: info.Volumes[0].Volume, Offset: x.Off, Length: uint32(x.Len)}
+			if got := must(blocksync.NewProviderClient(p).ReadPoint(t.Context(), request)); !bytes.Equal(got.Data, text[x.Off:x.End()]) {
+				t.Errorf("old node %t: %v has other content", old, x)
+			}
+		}
+		if !old && p.Bytes.Load() > 2000 {
+			t.Errorf("the reads took %d bytes", p.Bytes.Load())
+		}
 	}
 }

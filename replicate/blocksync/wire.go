@@ -19,6 +19,8 @@ const (
 	compareBlocks = 1 << 14 // in one request
 	readBlocks    = 1 << 10 // in one request
 	blocksMax     = 1 << 50 // in a volume
+
+	extentBytesMax = 1 << 40 // in one request
 )
 
 // runsOf returns ascending block numbers as runs of blocks.

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -79,6 +80,9 @@ func (c *Client) Start(l *certs.Loaded, local *raftstore.Node, self Reporter) (e
 		return err
 	}
 	c.Calls, c.identity, c.mu.groupClients = rpc.NewProviderClient(c.Conn), l, make(map[*rpc.Client]*rpc.Traffic)
+	if local == nil { // reads of points cross the link between the sites
+		c.Calls = blocksync.NewProviderClient(c.Conn)
+	}
 	c.proc.Closers.Add("connection to the cluster", func() error {
 		c.self.ReportShutdown(c.Calls)
 		return c.Conn.Close()

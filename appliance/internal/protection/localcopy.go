@@ -188,7 +188,7 @@ func (m *machine) restoreLeaves(ctx context.Context) {
 				m.touch()
 				ctx, cancel := context.WithTimeout(ctx, beginPatience)
 				defer cancel()
-				return there.leaves(ctx, first, count)
+				return there.Leaves()(ctx, first, count)
 			})
 		}
 		if err != nil {

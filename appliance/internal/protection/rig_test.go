@@ -19,7 +19,8 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
-	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/blocksync/pointtest"
 )
 
 var errRefused = errors.New("refused by the test")
@@ -68,15 +69,28 @@ func (s *fakeSystem) BeginWithoutCopy() (func(), error) {
 
 func (s *fakeSystem) InheritAccess(context.Context, ident.UUID, string) error { return nil }
 
-func (s *fakeSystem) CommittedVolume(_ context.Context, v *intercept.Volume) (pointVolume, error) {
+func (s *fakeSystem) CommittedVolume(_ context.Context, v *intercept.Volume) (*blocksync.Source, error) {
 	stored, ok := s.committed.Load(v.Name())
 	if !ok {
-		return pointVolume{}, errNeverSealed
+		return nil, errNeverSealed
 	}
-	content := bytes.NewReader(stored.([]byte))
-	read := func(p []byte, off int64) error { return errorOf(content.ReadAt(p, off)) }
-	leaves := blockdiff.Padded(blockdiff.Hashed(read, content.Size(), make([]byte, chunk)), content.Size())
-	return pointVolume{content.Size(), leaves, read}, s.result("CommittedVolume")
+	source, err := sourceOf(stored.([]byte))
+	return source, errors.Join(err, s.result("CommittedVolume"))
+}
+
+func sourceOf(content []byte) (*blocksync.Source, error) {
+	provider := new(pointtest.Provider)
+	info := provider.Commit(map[string][]byte{"v": content})
+	return blocksync.NewSource(provider, info.Point, info.Volumes[0], nil)
+}
+
+// The first read creates the channels of the shared compressors, which must not belong to one test's synctest bubble.
+func init() {
+	block := make([]byte, 512)
+	source, err := sourceOf(block)
+	if err != nil || source.ReadAt(context.Background(), block, 0) != nil {
+		panic("a point in memory cannot be read")
+	}
 }
 
 func (s *fakeSystem) CheckStandbyPlace(context.Context, *intercept.Volume, string, string) error {

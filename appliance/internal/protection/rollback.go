@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/intercept"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -24,19 +24,9 @@ type rollback struct {
 	err    error // valid once done is closed
 }
 
-// pointVolume is a volume at a recovery point.
-type pointVolume struct {
-	size   int64
-	leaves blockdiff.Source // zero beyond size
-	read   func(p []byte, off int64) error
-}
-
 var errNeverSealed = errors.New("the volume is in no recovery point")
 
-const (
-	rollbackBatch = 16 << 10 // blocks whose hashes are requested at once
-	commitPoll    = 100 * time.Millisecond
-)
+const commitPoll = 100 * time.Millisecond
 
 // halfCopied returns a volume that may hold part of an interrupted round, and that none of the disks completes, or nil. The next seal
 // would put that volume into a recovery point.
@@ -145,33 +135,15 @@ func (m *machine) restoreSealed(ctx context.Context, v *intercept.Volume) error 
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, blockdiff.RunBytesMax)
-	restore := func(off int64, want []leaf.Leaf) error {
-		p := buf[:min(int64(len(want))*leaf.BlockSize, v.Size()-off)]
-		if want[0] == 0 {
-			return v.WriteZeroes(off, int64(len(p)), 0)
-		}
-		clear(p) // the interrupted round may have grown the volume
-		stored := p[:min(int64(len(p)), sealed.size-off)]
-		if err := sealed.read(stored, off); err != nil {
-			return err
-		}
-		if err := blockdiff.Check(stored, off, want); err != nil {
-			return err
-		}
-		return v.WriteAt(p, off, false)
-	}
-	c := blockdiff.Comparison{Point: sealed.leaves, Other: blockdiff.Hashed(v.Inspect, v.Size(), buf), BatchBlocks: rollbackBatch,
-		Visit: func(first int64, point, have []leaf.Leaf) error {
-			for at, want := range blockdiff.Runs(point, have) {
-				if err := errors.Join(restore((first+at)*leaf.BlockSize, want), ctx.Err()); err != nil {
-					return err
-				}
+	dst := blocksync.Destination{Size: v.Size(), DataFrom: v.DataFrom, Read: v.Inspect, Progress: func(int64) {},
+		Write: func(off, n int64, data []byte) error {
+			if data == nil {
+				return v.WriteZeroes(off, n, 0)
 			}
-			return nil
+			return v.WriteAt(data, off, false)
 		}}
-	if m.path.LocalCopy() != intercept.FullCopy {
-		c.Other = blockdiff.Stored(v.Leaves)
+	if m.path.LocalCopy() != intercept.FullCopy { // only the leaves describe such a volume
+		dst.Leaves, dst.DataFrom = blockdiff.Stored(v.Leaves), func(off, _ int64) int64 { return off }
 	}
-	return c.Run(ctx, 0, v.Size())
+	return sealed.Sync(ctx, dst, nil)
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -72,7 +72,7 @@ type provider interface {
 	// HeadSealed returns the time of the newest committed point, or zero if it is unknown.
 	HeadSealed() time.Time
 	// CommittedVolume returns v as the newest committed point has it, or errNeverSealed.
-	CommittedVolume(ctx context.Context, v *intercept.Volume) (pointVolume, error)
+	CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error)
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.
 	StandbyDisks() (disks []api.Disk, known bool)
 	// CheckStandbyPlace returns group.ErrDiskRefused if v needs a standby disk, and the file is known to be in use.
@@ -166,31 +166,26 @@ func (g groupSystem) InheritAccess(ctx context.Context, volume ident.UUID, name 
 	return err
 }
 
-func (g groupSystem) CommittedVolume(ctx context.Context, v *intercept.Volume) (pointVolume, error) {
+func (g groupSystem) CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error) {
 	if err := g.CheckReplicating(); err != nil {
-		return pointVolume{}, err
+		return nil, err
 	}
 	id, end := g.Path.ID(), g.Path.Ledger().Committed.End
 	if end == 0 {
-		return pointVolume{}, errNeverSealed
+		return nil, errNeverSealed
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 	point, err := cluster.FindPoint(ctx, g.Cluster.Calls, id.UUID[:], cluster.NewestAt(fmt.Sprint(uint64(end))))
 	if err != nil {
-		return pointVolume{}, err
+		return nil, err
 	}
-	whole := func(s *rpc.VolumeState) bool {
-		return describe.UUID(s.GetVolume()) == v.ID().String() && !s.GetPartial()
+	for _, s := range point.GetVolumes() {
+		if describe.UUID(s.GetVolume()) == v.ID().String() && !s.GetPartial() {
+			return blocksync.NewSource(g.Cluster.Conn, point.GetPoint(), s, nil)
+		}
 	}
-	if !slices.ContainsFunc(point.GetVolumes(), whole) {
-		return pointVolume{}, errNeverSealed
-	}
-	d, err := pointdev.At(g.Cluster.Calls, point, v.ID().String(), fmt.Sprint(end))
-	if err != nil {
-		return pointVolume{}, err
-	}
-	return pointVolume{size: d.Size(), leaves: pointdev.Leaves(d), read: d.ReadAt}, nil
+	return nil, errNeverSealed
 }
 
 func (g groupSystem) ReplicationOff() bool { return g.Shipper == nil }

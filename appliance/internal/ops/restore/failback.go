@@ -334,7 +334,7 @@ func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
 	file := g.Record.Get()
 	return replicate.RestoreOptions{
 		CheckSpace: spaceCheck(g.Home),
-		Group:      f.from, Provider: g.Remote, Content: g.Remote, Changes: g.Remote, Near: old.ReadAt,
+		Group:      f.from, Provider: g.Remote, Content: g.Remote, Near: old.ReadAt,
 		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
 		Dir: g.Home.RestoringDir(), Intercept: g.Home.PathOptions(),
 		Report: func(_ string, done, total int64) {

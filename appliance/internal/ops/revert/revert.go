@@ -265,7 +265,13 @@ func (x revertRun) run(ctx context.Context, q reverter.Request) (api.Revert, err
 	if err := x.g.CheckFirstSync(x.g.Path.Volumes()...); err != nil {
 		return api.Revert{}, err
 	}
+	var number uint64 // of the point whose blocks the revert references, instead of sending them back
+	if q.To.Point.Group == x.g.Path.ID() {
+		number = x.to.GetNumber()
+	}
+	q.Writing = func() { x.g.Shipper.ExpectPoint(number) }
 	out, end, err := x.g.Reverter.Run(ctx, q)
+	x.g.Shipper.ExpectPointUntil(number, end)
 	if err != nil {
 		return out, err
 	}

@@ -9,28 +9,28 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
+	"github.com/weirstor/weir/replicate/rpc"
 )
-
-// Provider supplies the content of points.
-type Provider interface {
-	replicate.Content
-	replicate.Changes
-}
 
 // Request is one revert.
 type Request struct {
 	To       replicate.RetainedPoint // the caller keeps this point pinned
 	Volume   string                  // "" for all volumes of To
 	Yes      bool                    // as in api.RevertRequest
-	Provider Provider
+	Provider replicate.Content
 	Report   func(api.Progress)
 
 	// DiscardUnsent skips KeepPresent, and commits the group's backlog together with the revert, so that what the revert overwrites is
 	// never sent. Requeue must then stop the upload that is in progress.
 	DiscardUnsent bool
 	Requeue       func()
+
+	// Writing, if set, is called before the first write.
+	Writing func()
 
 	// Elsewhere, if set, refuses a volume name that another group has.
 	Elsewhere func(volume string) error
@@ -52,22 +52,16 @@ type item struct {
 // namesake reports whether the item's volume is not the point's volume, nor one that a revert has recreated from it.
 func (it item) namesake() bool { return !it.id.SameLineage(it.was.Volume) }
 
-// blank stands in for a deleted volume of this size until the volume is recreated.
-type blank int64
-
-func (b blank) Size() int64               { return int64(b) }
-func (blank) DataFrom(_, end int64) int64 { return end }
-
-func (blank) Inspect(p []byte, _ int64) error {
-	clear(p)
-	return nil
-}
-
-func (it item) content() replicate.LiveVolume {
-	if it.volume == nil {
-		return blank(it.was.Size)
+// destination describes the present content of the volume. A deleted volume is empty.
+func (it item) destination() blocksync.Destination {
+	if v := it.volume; v != nil {
+		return blocksync.Destination{Size: v.Size(), DataFrom: v.DataFrom, Read: v.Inspect}
 	}
-	return it.volume
+	return blocksync.Destination{
+		Size:     it.was.Size,
+		DataFrom: func(_, end int64) int64 { return end },
+		Leaves:   func(_ context.Context, _, count int64) ([]leaf.Leaf, error) { return make([]leaf.Leaf, count), nil },
+	}
 }
 
 // plan finds the volumes of a request, and describes them in the same order. It includes the volumes of an unfinished revert.
@@ -158,12 +152,8 @@ func (r *Reverter) DryRun(ctx context.Context, q Request, newest replicate.Retai
 			out.Volumes[i].Bytes = it.was.Size
 			continue
 		}
-		ranges, err := replicate.Changed(ctx, q.Provider, q.To.Point, newest.Point, now.Volume, now.Size)
-		if err != nil {
+		if out.Volumes[i].Bytes, err = q.Provider.Source(newest.Point, now, nil).BytesChangedSince(ctx, rpc.FromPoint(q.To.Point)); err != nil {
 			return out, err
-		}
-		for _, x := range ranges {
-			out.Volumes[i].Bytes += x.Len
 		}
 	}
 	return out, err

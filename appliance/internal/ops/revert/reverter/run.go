@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Run performs a revert. It returns when the result is on the gateway's stable storage and hosts may attach; the epoch that ends at
@@ -41,6 +44,9 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 		return out, 0, err
 	}
 	out.Before, out.Warnings = rec.Before, append(out.Warnings, r.recentWriters(items)...)
+	if q.Writing != nil {
+		q.Writing()
+	}
 	err = r.finish(rec, q.Report)
 	return out, r.latest().Span.End, err
 }
@@ -176,24 +182,30 @@ func (r *Reverter) recreate(ctx context.Context, q Request, items []item) (made 
 // point present, which is the volume's current state. It compares the whole volume if those ranges are unknown or incomplete. It
 // also does so for a single volume without changes, because such a revert can only be meant to repair damage on the gateway.
 func (it item) fetch(ctx context.Context, q Request, present replicate.RetainedPoint, p *patch) (differ int64, err error) {
-	rewind := &replicate.Rewind{Content: q.Provider, Volume: it.content(), Point: q.To.Point, Was: it.was,
-		Write: func(off, n int64, data []byte) error {
-			differ += n
-			return p.add(write{it.id, off, n, data})
-		},
-		Report: func(done, total int64) {
-			q.Report(api.Progress{What: StepFetch, Done: done, Total: total, Unit: "bytes"})
-		}}
+	source, dst := q.Provider.Source(q.To.Point, it.was, nil), it.destination()
+	var writing sync.Mutex
+	dst.Write = func(off, n int64, data []byte) error {
+		writing.Lock()
+		defer writing.Unlock()
+		differ += n
+		return p.add(write{it.id, off, n, data})
+	}
+	var done, total int64
+	dst.Progress = func(n int64) {
+		done += n
+		q.Report(api.Progress{What: StepFetch, Done: done, Total: total, Unit: "bytes"})
+	}
 	if now, same := it.at(present); same {
-		ranges, err := replicate.Changed(ctx, q.Provider, q.To.Point, present.Point, now.Volume, now.Size)
-		if repair := len(ranges) == 0 && q.Volume != ""; err == nil && !repair {
-			if err := rewind.Within(ctx, ranges, now.State); !errors.Is(err, replicate.ErrStateMismatch) {
+		changes, err := q.Provider.Source(present.Point, now, nil).ChangesSince(ctx, rpc.FromPoint(q.To.Point))
+		if err == nil && (changes.Bytes > 0 || q.Volume == "") {
+			changes.State, total = now.State, changes.Bytes
+			if err := source.Sync(ctx, dst, changes); !errors.Is(err, blocksync.ErrMismatch) {
 				return differ, err
 			}
 		}
 	}
-	differ = 0
-	if err = rewind.All(ctx); errors.Is(err, replicate.ErrStateMismatch) {
+	differ, done, total = 0, 0, dst.Size
+	if err = source.Sync(ctx, dst, nil); errors.Is(err, blocksync.ErrMismatch) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrDiffers, err), "weir scrub finds and repairs damage at the provider")
 	}
 	return differ, err

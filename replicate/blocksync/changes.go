@@ -1,0 +1,52 @@
+package blocksync
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Changes are the blocks in which a volume differs between two points. They limit the comparison of a disk that holds one of the
+// points with the other.
+type Changes struct {
+	Bytes int64      // of the blocks
+	State leaf.State // of the disk; the caller sets it
+
+	blocks roaring64.Bitmap
+}
+
+// ChangesSince returns the blocks that have changed since an older point.
+func (s *Source) ChangesSince(ctx context.Context, since *rpc.Point) (*Changes, error) {
+	c := new(Changes)
+	for off := int64(0); off < s.size; {
+		request := &rpc.ChangedBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Since: since, Offset: off}
+		reply, err := call(ctx, s, request, rpc.BlocksClient.ChangedBlocks, Server.ChangedBlocks)
+		if err != nil {
+			return nil, err
+		}
+		runs, err := decodeRuns(reply.GetBlocks(), blocksMax)
+		if err != nil || reply.GetNext() <= off {
+			return nil, fmt.Errorf("the provider's list of changes at %d is invalid", off)
+		}
+		for _, r := range runs.Within(0, blockdiff.Blocks(s.size)) {
+			c.blocks.AddRange(uint64(r.Off), uint64(r.End()))
+			c.Bytes += bytesOf(r, s.size).Len
+		}
+		off = reply.GetNext()
+	}
+	return c, nil
+}
+
+// BytesChangedSince returns the size of the blocks that have changed since an older point.
+func (s *Source) BytesChangedSince(ctx context.Context, since *rpc.Point) (int64, error) {
+	c, err := s.ChangesSince(ctx, since)
+	if err != nil {
+		return 0, err
+	}
+	return c.Bytes, nil
+}
