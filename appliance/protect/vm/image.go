@@ -3,18 +3,16 @@ package vm
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 
-	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/appliance/machine/qemunbd"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
@@ -43,43 +41,21 @@ func inspectImages(ctx context.Context, inv *inventory) error {
 
 // serveImage runs f while qemu-nbd serves an image read-only. It takes no lock, which would keep the VM from starting.
 func serveImage(ctx context.Context, d disk, f func(client.Place) error) error {
-	dir, err := os.MkdirTemp("", "weir-vm-")
+	var place client.Place
+	var first *client.Client // keeps qemu-nbd running between the connections of f
+	stop, err := qemunbd.Start(ctx, qemunbd.Options{
+		Image: map[string]any{"driver": d.Format, "force-share": true, "file": qemunbd.File(d.Image, true)},
+		Connect: func(ctx context.Context, p client.Place) (err error) {
+			place = p
+			first, err = client.Open(ctx, p)
+			return err
+		}})
 	if err != nil {
-		return err
+		return fmt.Errorf("reading %s: %w", d.Image, err)
 	}
-	defer os.RemoveAll(dir)
-	place := client.Place{Network: "unix", Address: filepath.Join(dir, "nbd")}
-	file := map[string]string{"driver": "file", "filename": d.Image}
-	if st, err := os.Stat(d.Image); err == nil && st.Mode().Type() == os.ModeDevice {
-		file["driver"] = "host_device"
-		file["cache.direct"] = "on" // the page cache would hide the writes of another host
-	}
-	image, err := json.Marshal(map[string]any{"driver": d.Format, "force-share": true, "file": file})
-	if err != nil {
-		return err
-	}
-	args := []string{"--read-only", "--shared=3", "--socket=" + place.Address}
-	serving, stop := context.WithCancelCause(ctx)
-	exited := make(chan struct{})
-	go func() {
-		defer close(exited)
-		_, err := runTool(serving, "qemu-nbd", append(args, "json:"+string(image))...)
-		stop(err)
-	}()
-	defer func() {
-		stop(nil)
-		<-exited
-	}()
-	// qemu-nbd exits when its last client has left. This connection keeps it running.
-	for {
-		if first, err := client.Open(serving, place); err == nil {
-			defer first.Close()
-			return f(place)
-		}
-		if backoff.Sleep(serving, pollInterval) != nil {
-			return fmt.Errorf("reading %s: %w", d.Image, context.Cause(serving))
-		}
-	}
+	defer stop()
+	defer first.Close()
+	return f(place)
 }
 
 // runTool runs one of QEMU's tools and returns its output.
@@ -87,7 +63,7 @@ func runTool(ctx context.Context, tool string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, tool, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // out of reach of the terminal's signals
 	if ctx.Done() != nil {
-		// A tool that may be cancelled must not outlive this process. qemu-nbd would wait for its first client forever.
+		// A tool that may be cancelled must not outlive this process.
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 		runtime.LockOSThread() // the signal is sent when the starting thread ends
 		defer runtime.UnlockOSThread()

@@ -1,25 +1,21 @@
 package vmrestore
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/qemunbd"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -47,63 +43,23 @@ const (
 
 // openImage starts qemu-nbd. Reads and writes fail once ctx ends.
 func openImage(ctx context.Context, s vm.Storage, mode openMode) (*Image, error) {
-	dir, err := os.MkdirTemp("", "weir-restore-")
-	if err != nil {
-		return nil, err
-	}
-	defer os.RemoveAll(dir) // the connection outlives the socket's name
-	place := client.Place{Network: "unix", Address: filepath.Join(dir, "nbd")}
-	serving, cancel := context.WithCancelCause(ctx)
-	exited := make(chan struct{})
-	go func() {
-		defer close(exited)
-		cancel(serve(serving, s, mode, place.Address))
-	}()
-	stop := func() {
-		cancel(nil)
-		<-exited
-	}
-	for backoff.Sleep(serving, 5*time.Millisecond) == nil {
-		if c, err := client.Open(serving, place); err == nil {
-			return &Image{nbd: c, size: c.Size, stop: stop}, nil
-		}
-	}
-	stop()
-	return nil, fmt.Errorf("opening %s: %w", s.Path, context.Cause(serving))
-}
-
-// serve runs qemu-nbd until its client leaves or ctx ends. SIGTERM lets it close the image in order.
-func serve(ctx context.Context, s vm.Storage, mode openMode, socket string) error {
-	options := struct {
-		Driver  string            `json:"driver"`
-		File    map[string]string `json:"file"`
-		Shared  bool              `json:"force-share,omitempty"`
-		Backing json.RawMessage   `json:"backing,omitempty"`
-	}{Driver: s.Format, File: map[string]string{"driver": "file", "filename": s.Path}, Shared: mode == reading}
-	args := []string{"--socket=" + socket}
-	if isDevice(s.Path) { // the page cache would hide the writes of a VM that bypasses it
-		options.File["driver"], options.File["cache.direct"] = "host_device", "on"
-	}
+	options := map[string]any{"driver": s.Format, "file": qemunbd.File(s.Path, true)}
 	switch mode {
 	case reading:
-		args = append(args, "--read-only")
+		options["force-share"] = true
 	case writingOverlay:
-		options.Backing = json.RawMessage("null")
+		options["backing"] = nil
 	}
-	name, err := json.Marshal(options)
+	var c *client.Client
+	stop, err := qemunbd.Start(ctx, qemunbd.Options{Image: options, Writable: mode != reading, OneClient: true,
+		Connect: func(ctx context.Context, place client.Place) (err error) {
+			c, err = client.Open(ctx, place)
+			return err
+		}})
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("opening %s: %w", s.Path, err)
 	}
-	cmd := exec.CommandContext(ctx, "qemu-nbd", append(args, "json:"+string(name))...)
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Minute
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	runtime.LockOSThread() // the signal is sent when the starting thread ends
-	defer runtime.UnlockOSThread()
-	output, err := cmd.CombinedOutput()
-	if output = bytes.Join(bytes.Fields(output), []byte(" ")); len(output) > 0 {
-		return errors.New(string(output))
-	}
-	return err
+	return &Image{nbd: c, size: c.Size, stop: stop}, nil
 }
 
 // OpenDisk opens a disk of a domain for reading, until ctx ends. If the VM runs, the content may be outdated or wrong, so it is only
