@@ -28,14 +28,14 @@ func TestAlertsOfASystem(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	c.Alerts.Webhooks = []config.Webhook{{URL: hook.URL}}
 	full := 1.0
-	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
+	c.Alerts.Rules = map[config.RuleName]config.AlertRule{api.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	defer stop(t, s)
 	testenv.Until(t, "the cluster has answered", func() bool { return s.overview.Health().State == api.HealthOK })
 	now := time.Now()
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
 	s.alerting.Evaluate(now)
-	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.proc.CertName {
+	if m := <-got; m.Rule != api.RuleMismatch || m.Status != alerts.StatusFiring || m.System != s.proc.CertName {
 		t.Errorf("%+v", m)
 	}
 	if l := s.alerting.Alerts(); len(l.Items) != 1 || l.Items[0].State != "firing" || len(l.Rules) == 0 || len(l.Receivers) != 1 {

@@ -39,7 +39,7 @@ func TestMessagesOverRestart(t *testing.T) {
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	c.Alerts.Webhooks = []config.Webhook{{URL: hook.URL}}
 	full := 1.0
-	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
+	c.Alerts.Rules = map[config.RuleName]config.AlertRule{api.RuleCapacity: {Limit: &full}}
 	away.Store(true)
 	s := start(t, api.RoleAll, c)
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
@@ -50,7 +50,7 @@ func TestMessagesOverRestart(t *testing.T) {
 	away.Store(false)
 	s = start(t, api.RoleAll, c)
 	testenv.Until(t, "a message after the restart", func() bool { return len(got) == 1 && len(s.alerting.Sender.Waiting()) == 0 })
-	if m := <-got; m.Rule != alerts.RuleMismatch || m.Status != alerts.StatusFiring {
+	if m := <-got; m.Rule != api.RuleMismatch || m.Status != alerts.StatusFiring {
 		t.Errorf("told after the restart: %+v", m)
 	}
 	stop(t, s)
@@ -64,12 +64,12 @@ func TestAlertsOverRestart(t *testing.T) {
 	c := testConfig(t)
 	c.Volumes = []config.Volume{{Name: "v", Size: 1 << 20, BlockSize: 4096}}
 	full := 1.0
-	c.Alerts.Rules = map[config.RuleName]config.AlertRule{alerts.RuleCapacity: {Limit: &full}}
+	c.Alerts.Rules = map[config.RuleName]config.AlertRule{api.RuleCapacity: {Limit: &full}}
 	s := start(t, api.RoleAll, c)
 	now := time.Now()
 	s.alerting.Verified(api.VerifyVolume{Volume: "v", Differ: []api.Range{{Off: 4096, Len: 4096}}})
 	s.alerting.Evaluate(now)
-	if _, err := s.alerting.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: alerts.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
+	if _, err := s.alerting.SilenceAlerts(t.Context(), api.SilenceCreate{Rule: api.RuleMismatch, ForSeconds: 3600, Reason: "known"}, "ann"); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)

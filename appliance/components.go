@@ -124,8 +124,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview.Failbacks = s.failbacks.Unfinished
 	s.pair = pairing.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
-	s.overview.UnprotectedVMs = s.vms.Unprotected
-	s.machines.Status, s.machines.Protections, s.machines.Unprotected = s.overview.Status, s.protections, s.vms.Unprotected
+	s.overview.UnprotectedVMs, s.overview.ClusterFacts = s.vms.Unprotected, s.machines.ClusterFacts
+	s.machines.Plans, s.machines.Protections, s.machines.Unprotected = s.plans.Summaries, s.protections, s.vms.Unprotected
 	s.machines.Home = s.vms.Home
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)

@@ -23,7 +23,7 @@ func TestAddAlertReceiver(t *testing.T) {
 		var m alerts.Message
 		if json.NewDecoder(r.Body).Decode(&m) != nil || r.Header.Get("Authorization") != "Bearer hush-token" {
 			w.WriteHeader(http.StatusUnauthorized)
-		} else if m.Status == alerts.StatusTest || m.Rule == alerts.RuleMismatch {
+		} else if m.Status == alerts.StatusTest || m.Rule == api.RuleMismatch {
 			got <- m
 		}
 	}))

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/admin/rules"
 )
 
 // Every alert rule names a runbook, and the admin port serves that page with that section.
@@ -21,11 +21,11 @@ func TestEveryRuleHasARunbook(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rules := s.alerting.Alerts().Rules
-	if len(rules) != len(config.RuleNames) {
-		t.Fatalf("%d rules, want %d", len(rules), len(config.RuleNames))
+	active := s.alerting.Alerts().Rules
+	if len(active) != len(rules.All) {
+		t.Fatalf("%d rules, want %d", len(active), len(rules.All))
 	}
-	for _, rule := range rules {
+	for _, rule := range active {
 		page, section, _ := strings.Cut(rule.Runbook, "#")
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addresses().Admin+api.ManualPath+page, nil)
 		if err != nil {

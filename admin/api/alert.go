@@ -27,6 +27,7 @@ type Alert struct {
 	Runbook string    `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/"`
 
 	SilencedUntil time.Time `json:"silenced_until,omitzero" doc:"receivers are not notified before this time"`
+	Clearing      bool      `json:"clearing,omitempty" doc:"only in a status: its cause has ended, and it resolves unless that returns within a minute"`
 }
 
 // Silence suppresses alert notifications for a period.

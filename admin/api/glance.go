@@ -72,7 +72,7 @@ func (s Status) Glances() []Glance {
 		}
 	}
 	for _, a := range s.Alerts {
-		if i, ok := index[a.Group]; ok && a.Group != "" && a.Level == "error" {
+		if i, ok := index[a.Group]; ok && a.Group != "" && a.Level == "error" && !a.Clearing {
 			notes[i].alert = a.Text
 		}
 	}
@@ -153,6 +153,8 @@ func (g Group) fault() string {
 		return g.Health.Reason
 	case g.Recovery.State == RecoveryStandbyMissing, g.Recovery.State == RecoveryUnprotected && !g.CutOff:
 		return g.Recovery.Reason
+	case g.Recovery.Health().Rule != g.Recovery.Rule: // a risk of the machine, which the recovery state does not express
+		return g.Recovery.Health().Reason
 	case g.Gateway != nil:
 		return g.Error
 	}

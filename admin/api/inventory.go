@@ -18,6 +18,13 @@ const (
 	MachineUnknown     MachineState = "unknown"
 )
 
+// The values of MachineStatus.Operation.
+const (
+	OperationRestore  = "restore"
+	OperationFailback = "failback"
+	OperationAdoption = "adoption"
+)
+
 // MachineStatus says where a machine runs, and whether it can be recovered.
 type MachineStatus struct {
 	Name     string       `json:"name" doc:"it never changes, and commands accept it for the group"`
@@ -30,6 +37,8 @@ type MachineStatus struct {
 	Next     string       `json:"next,omitempty" doc:"the next command"`
 	NextAt   string       `json:"next_at,omitempty" doc:"where to run it, such as: gateway gw1"`
 
+	Operation string `json:"operation,omitempty" enum:"restore,failback,adoption" doc:"in progress or interrupted; a node knows only of a failback"`
+
 	Home   MachinePlace   `json:"home"`
 	Live   MachinePlace   `json:"live" doc:"the one place where it may run"`
 	Away   bool           `json:"away,omitempty" doc:"the live place is at the standby site"`
@@ -39,7 +48,7 @@ type MachineStatus struct {
 	Every     float64   `json:"every_seconds,omitempty" doc:"interval between rounds"`
 	LastRound time.Time `json:"last_round,omitzero" doc:"the moment that its newest committed round shows, even if that round changed nothing"`
 	Compared  time.Time `json:"compared,omitzero" doc:"every block was compared with the machine at this time or later"`
-	Recovery  Recovery  `json:"recovery" doc:"with the possible loss"`
+	Recovery  Recovery  `json:"recovery" doc:"with the possible loss, and all problems"`
 
 	Plan      string    `json:"plan,omitempty" doc:"this and the next two fields are known only at a node"`
 	LastDrill string    `json:"last_drill,omitempty" enum:"passed,started,failed,skipped"`

@@ -3,6 +3,8 @@ package api
 import (
 	"cmp"
 	"slices"
+
+	"github.com/weirstor/weir/admin/rules"
 )
 
 // Notice is one problem as an operator sees it: the alert that describes it best, and the other alerts with the same cause.
@@ -11,25 +13,8 @@ type Notice struct {
 	Related []Alert
 }
 
-// consequences lists, for a rule, the rules that its cause also makes fire.
-var consequences = map[string][]string{
-	FaultMajority:     {FaultNodeDown, RuleDiskFailed, RuleLag, RuleLogBudget, RuleWitness},
-	FaultNodeDown:     {RuleDiskFailed},
-	FaultNodeFull:     {RuleCapacity, FaultNodeLacks, RuleLag, RuleLogBudget},
-	RuleCertificate:   {RuleProviders, RuleLag, RuleLogBudget},
-	RuleProviders:     {RuleLag, RuleLogBudget, RuleSchedule, RuleWitness},
-	RuleGatewaySilent: {RuleLag, RulePlanNotReady},
-	RuleMachine:       {RuleLag},
-	RuleQuota:         {RuleLockedQuota, RuleLag, RuleLogBudget},
-	RuleReadOnly:      {RuleUnprotected, RuleLag, RuleLogBudget},
-	RuleUnprotected:   {RulePlanNotReady},
-	RuleTwoCopies:     {RulePlanNotReady},
-	RuleSiteMajority:  {RulePlanNotReady},
-	RuleLag:           {RuleLogBudget},
-}
-
 // Notices combines the health and the firing alerts so that each cause is reported once. If the health is degraded or failed, it is
-// the first notice. A notice has the level "error" if any of its alerts has.
+// the first notice. A notice has the level "error" if any of its alerts has. Alerts whose cause has ended are left out.
 func Notices(h Health, alerts []Alert) (out []Notice) {
 	if h.State == HealthDegraded || h.State == HealthFailed {
 		a := Alert{Rule: cmp.Or(h.Rule, RuleHealth), Level: "warning", Text: h.Reason, Action: h.Action, Runbook: h.Runbook}
@@ -38,14 +23,15 @@ func Notices(h Health, alerts []Alert) (out []Notice) {
 		}
 		out = append(out, Notice{Alert: a})
 	}
-	rules := map[string]bool{}
+	alerts = slices.DeleteFunc(slices.Clone(alerts), func(a Alert) bool { return a.Clearing })
+	firing := map[string]bool{}
 	for _, a := range alerts {
-		rules[a.Rule] = true
+		firing[a.Rule] = true
 	}
 	// A cause must precede its consequences, which have more causes than it has.
 	causes := map[string]int{}
-	for rule := range rules {
-		for _, c := range consequences[rule] {
+	for rule := range firing {
+		for _, c := range rules.Named(rule).Consequences {
 			causes[c]++
 		}
 	}
@@ -65,7 +51,7 @@ func (n *Notice) explains(a Alert) bool {
 	affects := func(cause Alert) bool {
 		return cause.Rule == n.Rule && (cause.Group == "" || a.Group == "" || cause.Group == a.Group)
 	}
-	return slices.Contains(consequences[n.Rule], a.Rule) && (affects(n.Alert) || slices.ContainsFunc(n.Related, affects))
+	return slices.Contains(rules.Named(n.Rule).Consequences, a.Rule) && (affects(n.Alert) || slices.ContainsFunc(n.Related, affects))
 }
 
 func (n *Notice) add(a Alert) {

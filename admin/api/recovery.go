@@ -11,7 +11,9 @@ type Recovery struct {
 	State  string `json:"state" enum:"ready,points_only,unknown,not_needed,behind,first_sync,standby_missing,standby_failed,unprotected" doc:"ready: a failover would yield every volume that needs a standby disk; points_only: the group has recovery points, and needs no standby disks; not_needed: it is empty, retired, or protected by another gateway. The states from behind on make the status degraded"`
 	Reason string `json:"reason,omitempty" doc:"why the state is not ready"`
 	Action string `json:"action,omitempty" doc:"what to do about it"`
-	Rule   string `json:"rule,omitempty" doc:"the alert rule that reports the problem; absent: there is no problem"`
+	Rule   string `json:"rule,omitempty" doc:"the alert rule that reports the problem; absent: the state is no problem"`
+
+	Problems []RecoveryProblem `json:"problems,omitempty" doc:"all problems of the group and its machine, the most urgent first"`
 
 	Time            time.Time `json:"time,omitzero" doc:"time of the recovery point that a failover would use"`
 	Loss            Loss      `json:"loss"`
@@ -22,6 +24,21 @@ type Recovery struct {
 	StandbyVolumes  int      `json:"standby_volumes" doc:"the number of volumes that have a usable standby disk"`
 	Lacking         []string `json:"lacking,omitempty" doc:"volumes without a usable standby disk, unless they are exempt"`
 }
+
+// RecoveryProblem is one problem of a group or its machine.
+type RecoveryProblem struct {
+	Severity string `json:"severity" enum:"risk,warning,notice" doc:"a risk makes the status degraded; a warning only raises an alert; a notice is only shown"`
+	Rule     string `json:"rule" doc:"the alert rule under which it falls"`
+	Text     string `json:"text"`
+	Action   string `json:"action,omitempty" doc:"what to do about it; a line that starts with two spaces is a command"`
+}
+
+// The values of RecoveryProblem.Severity.
+const (
+	SeverityRisk    = "risk"
+	SeverityWarning = "warning"
+	SeverityNotice  = "notice"
+)
 
 // The values of Recovery.State.
 const (
@@ -41,6 +58,19 @@ const DefaultLagLimit = 5 * time.Minute
 
 // AtRisk reports whether the group has less protection than it should have.
 func (r Recovery) AtRisk() bool { return r.Rule != "" }
+
+// Health returns degraded health for the most urgent risk, or else ok.
+func (r Recovery) Health() Health {
+	for _, p := range r.Problems {
+		if p.Severity == SeverityRisk {
+			return Health{State: HealthDegraded, Rule: p.Rule, Reason: p.Text, Action: p.Action}
+		}
+	}
+	if r.AtRisk() { // daemons before 0.5.0 list no problems
+		return Health{State: HealthDegraded, Rule: r.Rule, Reason: r.Reason, Action: r.Action}
+	}
+	return Health{State: HealthOK}
+}
 
 // StandbyText describes the standby disks in a few words.
 func (r Recovery) StandbyText() string {

@@ -46,7 +46,7 @@ func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 // systemBanners returns one banner for each problem. If there is none, it says whether the groups are ready for a failover.
 func systemBanners(st api.Status) banners {
 	h := st.Health
-	if h.State == api.HealthOK && len(st.Alerts) == 0 && len(st.Groups) > 0 {
+	if h.State == api.HealthOK && len(api.Notices(h, st.Alerts)) == 0 && len(st.Groups) > 0 {
 		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
 			h = api.Health{State: api.HealthDegraded, Reason: "group " + g.FullName() + " needs attention: " + g.Why}
 		}
@@ -86,8 +86,8 @@ func readiness(groups []api.Group) (text string) {
 // groupBanners returns one banner for each problem of a group.
 func groupBanners(g api.Group, alerts []api.Alert) banners {
 	h := g.Health
-	if r := g.Recovery; h.Reason == "" && r.AtRisk() {
-		h = api.Health{State: api.HealthDegraded, Reason: r.Reason, Action: r.Action, Rule: r.Rule}
+	if h.Reason == "" {
+		h = g.Recovery.Health()
 	}
 	h.Runbook = api.RunbookOf(cmp.Or(h.Rule, api.RuleHealth))
 	return bannersOf(h, slices.DeleteFunc(slices.Clone(alerts), func(a api.Alert) bool { return a.Group == "" || !g.Called(a.Group) }))

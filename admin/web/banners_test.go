@@ -52,3 +52,22 @@ func TestUnrelatedProblemsAreNotFolded(t *testing.T) {
 		t.Errorf("want two banners with different IDs: %+v", got)
 	}
 }
+
+// Just after a failback, the alert about the failover still fires.
+func TestPastAlertHasNoBanner(t *testing.T) {
+	st := manyGroups(1)
+	st.Alerts = []api.Alert{{Rule: api.RuleReadOnly, Level: "error", Group: st.Groups[0].Name, Text: "it was failed over", Clearing: true}}
+	wantPages(t, st, map[string][]string{"/machines": {"No problems."}, "/overview": {"No problems."}, "/groups/g0": nil}, "it was failed over")
+}
+
+func TestPagesShowEveryProblemOfAMachine(t *testing.T) {
+	m := api.MachineStatus{Name: "web", GroupID: "g0", State: api.MachineProtected, Operation: api.OperationAdoption,
+		Recovery: api.Recovery{Problems: []api.RecoveryProblem{{Severity: api.SeverityNotice, Text: "it has suspect points"}}}}
+	site := newSite(t, &fake{status: manyGroups(1), machines: api.MachineList{Items: []api.MachineStatus{m}}})
+	for _, path := range []string{"/machines", "/machines/web"} {
+		page := get(t, site, path).Body.String()
+		if !strings.Contains(page, "it has suspect points") || !strings.Contains(page, "adoption") || strings.Contains(page, "No problems") {
+			t.Errorf("%s hides the problem or the operation:\n%s", path, page)
+		}
+	}
+}

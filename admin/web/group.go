@@ -33,7 +33,7 @@ func groupParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	parts := pointsParts(ctx, v, g)
 	if g.Protection != nil {
-		parts = append(parts, part{"machine", "machine", machineView{*g.Protection, machineLabel(*g.Protection)}})
+		parts = append(parts, part{"machine", "machine", machineView{*g.Protection, machineLabel(g)}})
 	}
 	return append(parts, part{"alerts", "banners", groupBanners(g, v.status.Alerts)}, groupCard(ctx, v, "state", view), part{"latest", "eventlist", newest(events, 6)}), nil
 }

@@ -50,8 +50,8 @@ func groupRowOf(st api.Status, g api.Glance) groupRow {
 		}
 		return row
 	}
-	machine := machineLabel(*p)
-	groupIsWorse := g.Standing == api.NeedsPerson || g.Standing == api.Moving || g.Standing == api.Lagging && machine.Mark == "ok"
+	machine := machineLabel(g.Group)
+	groupIsWorse := g.Standing == api.NeedsPerson || g.Standing == api.Moving || g.Standing == api.Lagging && (machine.Mark == "ok" || g.CutOff)
 	if machine.Mark == "bad" || !groupIsWorse {
 		row.Word, row.Notes = machine, p.Problems()
 	}

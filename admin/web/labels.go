@@ -74,7 +74,7 @@ func protectionLabel(g api.Group) stateLabel {
 	case g.Health.State == api.HealthDegraded:
 		return stateLabel{"warn", "Degraded"}
 	case g.Protection != nil:
-		return machineLabel(*g.Protection)
+		return machineLabel(g)
 	case len(g.Volumes) == 0:
 		return stateLabel{"ok", "No volumes yet"}
 	case g.LagSeconds <= api.InStepSeconds:

@@ -70,6 +70,7 @@ type inventory struct {
 	VMs  []unprotectedRow
 
 	All, Attention, Unprotected int // counted without regard to the search
+	Noted                       int // likewise: machines with a problem that does not change their state
 	Omitted                     int // matches that have no row
 	Attached                    int // groups of volumes that belong to no machine
 
@@ -90,6 +91,8 @@ func (v *visit) inventory(list api.MachineList) inventory {
 		hasMachine[m.GroupID] = true
 		if row.NeedsAttention() {
 			out.Attention++
+		} else if len(m.Recovery.Problems) > 0 {
+			out.Noted++
 		}
 		if matches(m.Name, m.Live.Where(), m.Live.Host, m.Live.Domain, m.Plan, row.Word.Text) {
 			out.Rows = append(out.Rows, row)
@@ -129,6 +132,8 @@ func (in inventory) banners(st api.Status) banners {
 		out.Summary = stateLabel{"warn", "The cluster does not answer."}
 	case in.Unprotected > 0:
 		out.Summary = stateLabel{"warn", english.Plural(in.Unprotected, "VM is", "VMs are") + " not protected."}
+	case in.Noted > 0:
+		out.Summary = stateLabel{"warn", english.Plural(in.Noted, "machine has", "machines have") + " a warning."}
 	case in.All > 0:
 		out.Summary.Text = "No problems."
 	}

@@ -19,9 +19,9 @@ func lastDrillOf(st api.Status, g api.Group) (d lastDrill) {
 	return d
 }
 
-// machineLabel says whether a machine is protected.
-func machineLabel(p api.Protection) stateLabel {
-	switch {
+// machineLabel says whether the machine of a group is protected.
+func machineLabel(g api.Group) stateLabel {
+	switch p := g.Protection; {
 	case p.State == api.ProtectionPromoted:
 		return stateLabel{"idle", "Moved to its copy"}
 	case p.State == api.ProtectionStopped:
@@ -32,6 +32,8 @@ func machineLabel(p api.Protection) stateLabel {
 		return stateLabel{"bad", "Not protected: " + p.StateText()}
 	case p.Failing(), p.State == api.ProtectionPaused:
 		return stateLabel{"warn", "No new recovery points: " + p.StateText()}
+	case g.Recovery.Health().State != api.HealthOK:
+		return stateLabel{"warn", "At risk"}
 	case p.State == api.ProtectionComparing:
 		return stateLabel{"busy", "Protected; " + p.StateText()}
 	case p.State == api.ProtectionShutOff:

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weirstor/weir/admin/rules"
 )
 
 // Alerts configures the alert rules and their receivers. Secrets are kept in separate files.
@@ -21,16 +23,14 @@ type Alerts struct {
 // RuleName is the name of an alert rule.
 type RuleName string
 
-// RuleNames lists all alert rules. Package alerts defines them.
-var RuleNames = []RuleName{"lag", "log_budget", "read_only", "verify_mismatch", "disk_conflict", "node_down", "majority", "node_full", "bucket",
-	"node_lacks", "capacity", "quota", "lock_room", "certificate", "scrambled", "initiator_name",
-	"disk_failed", "provider_unreachable", "gateway_silent", "machine", "two_copies", "site_majority", "unprotected", "standby_missing", "schedule_failed", "scrub_overdue",
-	"plan_not_ready", "drill_failed", "drill_overdue", "not_paired", "witness_unreachable", "pair_differs", "pair_settings", "health"}
-
 // Check returns an error if no rule has this name.
 func (r RuleName) Check() error {
-	if !slices.Contains(RuleNames, r) {
-		return fmt.Errorf("alerts: unknown rule %q; the rules are %v", string(r), RuleNames)
+	var names []string
+	for _, rule := range rules.All {
+		names = append(names, rule.Name)
+	}
+	if !slices.Contains(names, string(r)) {
+		return fmt.Errorf("alerts: unknown rule %q; the rules are %v", string(r), names)
 	}
 	return nil
 }
@@ -44,17 +44,14 @@ func (r *RuleName) Set(s string) error {
 // UnmarshalYAML implements yaml.Unmarshaler.
 func (r *RuleName) UnmarshalYAML(n *yaml.Node) error { return scalar(n, r) }
 
-// fractionRules are the rules whose limit is a fraction, from 0 to 1.
-var fractionRules = []RuleName{"log_budget", "capacity", "quota", "lock_room"}
-
-func (r RuleName) limitKey() string { return "alerts.rules." + string(r) + ".limit" }
+func limitKey(r rules.Rule) string { return "alerts.rules." + r.Name + ".limit" }
 
 // checkFractions rejects limits outside 0 to 1, with which an alert would never fire or never resolve.
 func (a *Alerts) checkFractions() error {
 	var errs []error
-	for _, r := range fractionRules {
-		if l := a.Rules[r].Limit; l != nil && !(*l >= 0 && *l <= 1) {
-			errs = append(errs, in(fmt.Errorf("alerts: the limit of %s is %v, want a share such as 0.9 or 90%%; off: true disables the rule", r, *l), r.limitKey()))
+	for _, r := range rules.All {
+		if l := a.Rules[RuleName(r.Name)].Limit; r.Fraction && l != nil && !(*l >= 0 && *l <= 1) {
+			errs = append(errs, in(fmt.Errorf("alerts: the limit of %s is %v, want a share such as 0.9 or 90%%; off: true disables the rule", r.Name, *l), limitKey(r)))
 		}
 	}
 	return all(errs...)

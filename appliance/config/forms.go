@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/admin/strict"
 )
 
@@ -47,7 +48,7 @@ func normalize(path string, n *yaml.Node) {
 	case "alerts.rules.lag.limit":
 		rewrite(n, inSeconds)
 	}
-	if slices.ContainsFunc(fractionRules, func(r RuleName) bool { return path == r.limitKey() }) {
+	if slices.ContainsFunc(rules.All, func(r rules.Rule) bool { return r.Fraction && path == limitKey(r) }) {
 		rewrite(n, asFraction)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/admin/strict"
 )
 
@@ -48,8 +49,8 @@ func keyLines(path string, t reflect.Type) (lines []string) {
 		return keyLines(path+"[]", t.Elem())
 	case reflect.Map:
 		if t.Key() == reflect.TypeFor[RuleName]() {
-			for _, rule := range RuleNames {
-				lines = append(lines, path+"."+string(rule)+"\n")
+			for _, rule := range rules.All {
+				lines = append(lines, path+"."+rule.Name+"\n")
 			}
 		}
 		return append(lines, keyLines(path+".*", t.Elem())...)

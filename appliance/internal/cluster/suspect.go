@@ -36,6 +36,12 @@ func withoutSuspect(stored []byte) []byte {
 
 // SuspectPoints returns the spans that a group's gateway has sent with the newest point, or none if the cluster does not answer.
 func (c *Client) SuspectPoints(ctx context.Context, group []byte) []api.SuspectPoints {
+	spans, _ := c.ReadSuspectPoints(ctx, group)
+	return spans
+}
+
+// ReadSuspectPoints is like SuspectPoints, but returns an error if the cluster does not answer.
+func (c *Client) ReadSuspectPoints(ctx context.Context, group []byte) ([]api.SuspectPoints, error) {
 	ctx, cancel := context.WithTimeout(ctx, suspectWait)
 	defer cancel()
 	var definition struct {
@@ -43,7 +49,7 @@ func (c *Client) SuspectPoints(ctx context.Context, group []byte) []api.SuspectP
 	}
 	stored, err := c.storedMachine(ctx, group, 0)
 	if err != nil || json.Unmarshal(stored, &definition) != nil {
-		return nil
+		return nil, err
 	}
-	return definition.Spans
+	return definition.Spans, nil
 }

@@ -226,33 +226,17 @@ func ClassCounts(m *rpc.VolumeState) codec.ClassCounts {
 	return out
 }
 
-// Groups returns groups and volumes as a provider knows them.
-func Groups(st *rpc.StatusReply, disks []*rpc.DiskStatus, now time.Time) (groups []api.Group, volumes []api.Volume) {
-	disksOf, gatewayDisks := make(map[string][]*rpc.DiskStatus), make(map[string]bool)
-	for _, d := range disks {
-		id := string(d.GetDisk().GetGroup())
-		disksOf[id] = append(disksOf[id], d)
-	}
+// Volumes returns the volumes of all groups as a provider knows them.
+func Volumes(st *rpc.StatusReply) (volumes []api.Volume) {
 	for _, g := range st.GetGroups() {
-		if len(disksOf[string(g.GetGroup())]) > 0 {
-			gatewayDisks[g.GetGatewayName()] = true
-		}
-	}
-	for _, g := range st.GetGroups() {
-		out := Group(g, now)
-		if out.Gateway.Retired && len(out.Volumes) == 0 && g.GetPoints() <= 1 {
-			continue // the empty group that a restore has replaced
-		}
-		out.Recovery = Recovery(out, protectionAtProvider(g, disksOf[string(g.GetGroup())], gatewayDisks[g.GetGatewayName()]))
 		for _, v := range g.GetVolumes() {
 			volumes = append(volumes, api.Volume{
-				Name: v.GetName(), ID: UUID(v.GetVolume()), Group: g.GetName(), GroupID: out.ID, Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
+				Name: v.GetName(), ID: UUID(v.GetVolume()), Group: g.GetName(), GroupID: UUID(g.GetGroup()), Size: v.GetSize(), BlockSize: int(v.GetBlockSize()),
 				State: fmt.Sprintf("%x", v.GetStateHash()), Chunks: Counts(ClassCounts(v)),
 			})
 		}
-		groups = append(groups, out)
 	}
-	return groups, volumes
+	return volumes
 }
 
 // Group returns a group as a provider knows it, without its Recovery.

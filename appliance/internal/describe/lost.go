@@ -21,7 +21,7 @@ func LostHealth(groups []*rpc.GroupStatus) api.Health {
 		}
 		if len(ranges) > 0 {
 			return api.Health{State: api.HealthDegraded,
-				Reason: "the newest recovery point of group " + GroupName(g) + " has lost blocks: " + api.ShortList(ranges, namesMax) + "; its other data can be read",
+				Reason: "the newest recovery point of group " + GroupName(g) + " has lost blocks: " + api.ShortList(ranges, NamesMax) + "; its other data can be read",
 				Action: api.Step("start any unreachable nodes; to repair the blocks that still have a good copy, and to list the others, run on the gateway", "weir scrub")}
 		}
 	}

@@ -36,6 +36,11 @@ func HasProtector(g *rpc.GroupStatus) bool {
 	return g.GetMachine().GetProtector() != "" && !g.GetContact().GetPolicy().GetRetired()
 }
 
+// Away reports whether the machine of a group is at the standby site, after a failover or a cutover.
+func Away(g *rpc.GroupStatus) bool {
+	return g.GetMachine().GetLive() != nil || DescribeRelocation(g) != nil
+}
+
 // Adopted reports whether a gateway has taken the group of a machine that still lives on the disks of its failover.
 func Adopted(g *rpc.GroupStatus) bool {
 	m := g.GetMachine()
@@ -129,35 +134,9 @@ func TwoCopiesAction(m *rpc.MachineRecord) string {
 	return api.Step("shut down the other copy, whose writes are not protected; to see both places", "weir machine show "+shell.Word(m.GetName()))
 }
 
-// ProtectAgainCommand returns the command with which a gateway resumes the rounds of a machine into its group of the given name.
-func ProtectAgainCommand(m *rpc.MachineRecord, group string) string {
-	if m.GetKind() != api.SourceVM {
-		return "weir protect enroll " + shell.Word(group) + " --reuse"
-	}
-	place, words := LivePlace(m), []string{"weir", "protect", "vm", group, "--reuse"}
-	if place.Domain != "" && place.Domain != group {
-		words = []string{"weir", "protect", "vm", place.Domain, "--as", group, "--reuse"}
-	}
-	if place.Libvirt != "" && place.Libvirt != "qemu:///system" {
-		words = append(words, "--libvirt", place.Libvirt)
-	}
-	return shell.Join(words...)
-}
-
 // NameMachine adds the name and the interval of a machine to the status of its group.
 func NameMachine(out *api.Group, m *rpc.MachineRecord) {
 	if out.Machine = m.GetName(); m.GetKind() != "" {
 		out.RoundSeconds = float64(m.GetEveryMs()) / 1000
 	}
-}
-
-// lacksProtector reports whether g is the copy of a machine that nothing updates. seen is the cluster's status of g.
-func lacksProtector(g api.Group, seen *rpc.GroupStatus) bool {
-	if seen.GetMachine().GetKind() == "" {
-		return false
-	}
-	if g.Gateway != nil {
-		return !HasProtector(seen)
-	}
-	return g.Protection == nil || g.Protection.Ended()
 }

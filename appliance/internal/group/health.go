@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
-	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -46,7 +46,7 @@ func (s *groupStatus) health() api.Health {
 		for _, v := range s.group.Path.Volumes() {
 			volumes = append(volumes, v.Name())
 		}
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected, Reason: "it " + describe.PurgedText, Action: describe.PurgedAction(s.group.Name, volumes)}
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected, Reason: "it " + judge.PurgedText, Action: judge.PurgedAction(s.group.Name, volumes)}
 	}
 	st := s.shipped
 	if st.Damage != nil {

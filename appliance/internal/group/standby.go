@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -87,24 +90,45 @@ func lagLimit(p *daemon.Process, objective time.Duration) time.Duration {
 	return cmp.Or(objective, alert, api.DefaultLagLimit)
 }
 
-// describeRecovery adds the standby policy and the recovery state to a group's status, whose other fields must be set.
-func (g *Group) describeRecovery(out *api.Group) {
+// facts completes the status of the group's replication to the input of its judgement.
+func (g *Group) facts(out api.Group) judge.Facts {
 	policy := g.Record.Get().Standby
 	out.Standby.Mode = cmp.Or(policy.Mode, api.StandbyAuto)
 	seen, disks, err := g.Cluster.LatestOf(g.Path.ID())
-	p := describe.Protection{LagLimit: lagLimit(g.Proc, g.Home.Objective()), Standby: policy.effectiveMode(), GatewayDisks: g.Cluster.GatewayHasDisks(),
-		Disks: disks, DisksUnknown: seen == nil && err != nil, Cluster: seen, Purged: g.Purged()}
+	f := judge.Facts{LagLimit: lagLimit(g.Proc, g.Home.Objective()), Standby: policy.effectiveMode(), GatewayDisks: g.Cluster.GatewayHasDisks(),
+		Disks: disks, DisksUnknown: seen == nil && err != nil, Cluster: seen, Purged: g.Purged(), Now: g.Proc.Clock.Now()}
 	for _, v := range g.Path.Volumes() {
 		_, partial := v.FirstSync()
 		exempt := slices.Contains(policy.Exempt, v.ID().UUID)
-		p.Volumes = append(p.Volumes, describe.ProtectedVolume{Name: v.Name(), ID: v.ID().String(), Partial: partial || g.inFirstCopy(), Exempt: exempt,
+		f.Volumes = append(f.Volumes, judge.Volume{Name: v.Name(), ID: v.ID().String(), Partial: partial || g.inFirstCopy(), Exempt: exempt,
 			DiskPending: g.ConfiguredDisks.Pending(v.Name())})
 		if exempt {
 			out.Standby.Except = append(out.Standby.Except, v.Name())
 		}
 	}
-	describe.NameMachine(out, seen.GetMachine())
-	out.Recovery = describe.Recovery(*out, p)
+	describe.NameMachine(&out, seen.GetMachine())
+	if out.Protection != nil {
+		f.Suspect = out.Protection.Suspect
+	}
+	if op, ok := g.Gate.InProgress(slices.Collect(maps.Keys(machineOperations))...); ok {
+		f.Operation = judge.Operation{Name: machineOperations[op.Kind], Interrupted: op.Kind == gate.UnfinishedRestore}
+		f.Operation.Text, f.Operation.Action = op.Describe(g.Name)
+	}
+	f.Group = out
+	return f
+}
+
+// machineOperations names the operations that the status of a machine shows.
+var machineOperations = map[gate.Kind]string{gate.RestoreMachine: api.OperationRestore, gate.UnfinishedRestore: api.OperationRestore,
+	gate.MachineFailback: api.OperationFailback, gate.Adoption: api.OperationAdoption}
+
+// Facts returns the input for the judgement of the group's machine.
+func (s *Entry) Facts() judge.Facts {
+	if g := s.Current().Group; g != nil {
+		return g.facts(g.status().describeReplication())
+	}
+	out, _ := s.Describe()
+	return judge.Facts{Now: s.Home.Proc.Clock.Now(), Group: out, Unknown: cmp.Or(out.Health.Reason, "it is being opened")}
 }
 
 // policies returns what the standby site needs to judge this gateway's groups. It is sent every second, so it lists only the groups

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/appliance/internal/monitor/lag"
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/intercept"
@@ -32,13 +33,6 @@ func (g *Group) status() *groupStatus {
 		st.shipped = g.Shipper.Status()
 	}
 	return st
-}
-
-// describe returns the group's status for the API.
-func (s *groupStatus) describe() api.Group {
-	out := s.describeReplication()
-	s.group.describeRecovery(&out)
-	return out
 }
 
 func (s *groupStatus) describeReplication() api.Group {
@@ -120,7 +114,7 @@ func replicationWord(s replicate.State) string {
 }
 
 // Summary returns the group's status for the API.
-func (g *Group) Summary() api.Group { return g.status().describe() }
+func (g *Group) Summary() api.Group { return judge.Group(g.facts(g.status().describeReplication())) }
 
 // ExplainLag returns the group's replication lag and its cause.
 func (g *Group) ExplainLag() api.Lag { return g.status().lag() }

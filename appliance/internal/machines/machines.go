@@ -31,14 +31,15 @@ type Service struct {
 	cluster *cluster.Client
 	groups  Groups
 
-	// These are set before Start. Failback may be nil.
-	Status      func() api.Status
+	// These are set before Start.
+	Plans       func() []api.PlanSummary
 	Protections Protections
 	Unprotected func() []api.UnprotectedVM
 	Home        func(group string) *rpc.MachineHome            // describes a protected VM of this host without blocking, or returns nil
 	Failback    func(groupID string) (reason, next, at string) // the reason is empty unless the machine is in a failback
 
 	lastKnown atomic.Pointer[rpc.StatusReply]
+	suspect   atomic.Pointer[map[string]suspectAt] // by group; filled only at a node
 }
 
 // Protections is the part of protection.Service that this package uses.
@@ -49,6 +50,7 @@ type Protections interface {
 
 // Groups is the part of group.Set that this package uses.
 type Groups interface {
+	All() []*group.Entry
 	Serving() []*group.Group
 	Find(name string) (*group.Group, error)
 	ID(ctx context.Context, name string) (ident.GroupID, string, error)
@@ -56,7 +58,9 @@ type Groups interface {
 
 // New returns the service of a gateway or a node.
 func New(p *daemon.Process, c *cluster.Client, groups Groups) *Service {
-	return &Service{proc: p, cluster: c, groups: groups}
+	s := &Service{proc: p, cluster: c, groups: groups}
+	s.suspect.Store(&map[string]suspectAt{})
+	return s
 }
 
 // Machine implements admin.Machines.

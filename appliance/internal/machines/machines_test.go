@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -45,10 +45,11 @@ func idleVM(name string) *rpc.GroupStatus {
 		Machine: &rpc.MachineRecord{Name: name, Kind: api.SourceVM, Protector: "a", EveryMs: 30e3, Home: &rpc.MachineHome{Gateway: "a", Domain: name, Libvirt: "qemu:///system"}}}
 }
 
-func listAtNode(groups ...*rpc.GroupStatus) []api.MachineStatus {
-	v := view{own: api.Status{Role: api.RoleProvider, Now: time.Now()}, seen: &rpc.StatusReply{Groups: groups}}
-	v.own.Groups, _ = describe.Groups(v.seen, nil, v.own.Now)
-	return v.list().Items
+func listAtNode(groups ...*rpc.GroupStatus) (list []api.MachineStatus) {
+	for _, f := range currentMachines(judge.AllFromCluster(&rpc.StatusReply{Groups: groups}, nil, time.Now())) {
+		list = append(list, judge.Machine(f).MachineStatus)
+	}
+	return list
 }
 
 func TestStates(t *testing.T) {

@@ -38,10 +38,13 @@ type publisher struct {
 	started    map[string]time.Time
 }
 
-// Start begins to publish the records of this host and of its machines.
+// Start begins to publish the records of this host and of its machines, and at a node to watch for suspect points.
 func (s *Service) Start() {
 	p := &publisher{Service: s, started: map[string]time.Time{}}
 	s.proc.Closers.Every("records of machines", cluster.PollInterval, p.publish)
+	if !s.proc.HasGateway() {
+		s.proc.Closers.Every("suspect points", cluster.PollInterval, s.readSuspect)
+	}
 }
 
 func (p *publisher) publish(ctx context.Context) {

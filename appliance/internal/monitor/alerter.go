@@ -44,7 +44,8 @@ type Alerter struct {
 	mu     struct {
 		sync.Mutex
 		engine   *alerts.Engine
-		groupOf  func(*alerts.Alert) string // as of the latest evaluation
+		groupOf  func(rule, subject string) string // as of the latest evaluation
+		facts    *alerts.Facts                     // likewise; never modified
 		mismatch map[string]string
 	}
 }
@@ -80,7 +81,7 @@ func (a *Alerter) Evaluate(now time.Time) {
 	f := a.facts(now)
 	seen, groupOf := alerts.Evaluate(f), alerts.GroupsOf(&f.Status)
 	a.mu.Lock()
-	a.mu.groupOf = groupOf
+	a.mu.groupOf, a.mu.facts = groupOf, f
 	a.mu.engine.SetOwnRules(a.lagRules(f.Status.Groups))
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Notifications(now, changes)
@@ -96,7 +97,7 @@ func (a *Alerter) Evaluate(now time.Time) {
 		if c.Status == alerts.StatusFiring {
 			level, kind, text = c.Alert.Rule.Level, "alert.firing", c.Alert.Rule.Name+": "+c.Alert.Text
 		}
-		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: text, Group: groupOf(&c.Alert)})
+		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: text, Group: groupOf(c.Alert.Rule.Name, c.Alert.Subject)})
 	}
 }
 
@@ -111,7 +112,7 @@ func (a *Alerter) LagRule(group string) (alerts.Rule, bool) {
 
 func (a *Alerter) lagRule(objective time.Duration) (alerts.Rule, bool) {
 	rules, _ := alerts.Rules(a.proc.Config.Alerts, objective) // Start has validated them
-	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == alerts.RuleLag })
+	i := slices.IndexFunc(rules, func(r alerts.Rule) bool { return r.Name == api.RuleLag })
 	if i < 0 {
 		return alerts.Rule{}, false
 	}
@@ -280,7 +281,7 @@ func (a *Alerter) list() (out api.Alerts) {
 		}
 		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
 			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.CurrentText(), Action: x.Action,
-			Runbook: api.RunbookOf(x.Rule.Name), Alias: x.Rule.Alias, Group: a.mu.groupOf(&x), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+			Runbook: x.Rule.Runbook, Alias: x.Rule.Alias, Group: a.mu.groupOf(x.Rule.Name, x.Subject), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
 	}
 	for _, x := range a.mu.engine.Silences(now) {
 		out.Silences = append(out.Silences, describeSilence(x))
@@ -290,7 +291,7 @@ func (a *Alerter) list() (out api.Alerts) {
 			r = own
 		}
 		out.Rules = append(out.Rules, api.AlertRule{Name: r.Name, Level: r.Level, Limit: r.Limit, Unit: r.Unit, ForSeconds: r.For.Seconds(), About: r.About,
-			Runbook: api.RunbookOf(r.Name)})
+			Runbook: r.Runbook})
 	}
 	out.Receivers = describeOutcomes(a.Sender.Outcomes())
 	return out
@@ -304,6 +305,16 @@ func (a *Alerter) firing() (out []api.Alert) {
 		}
 	}
 	return out
+}
+
+// markClearing marks the alerts of st that the rest of st contradicts.
+func (a *Alerter) markClearing(st *api.Status) {
+	a.mu.Lock()
+	latest := a.mu.facts
+	a.mu.Unlock()
+	if latest != nil && len(st.Alerts) > 0 {
+		alerts.MarkClearing(st, *latest)
+	}
 }
 
 // TestAlerts implements admin.Alerter.

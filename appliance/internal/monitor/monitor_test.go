@@ -25,7 +25,7 @@ func TestStatusHasAlertAlias(t *testing.T) {
 	defer p.Closers.Close()
 	a.mu.Lock()
 	for _, at := range []time.Time{time.Now(), time.Now().Add(time.Minute)} {
-		a.mu.engine.Step(at, []alerts.Observation{{Rule: alerts.RuleDiskFailed, Subject: "/d", Value: 1}})
+		a.mu.engine.Step(at, []alerts.Observation{{Rule: api.RuleDiskFailed, Subject: "/d", Value: 1}})
 	}
 	a.mu.Unlock()
 	list := a.firing()

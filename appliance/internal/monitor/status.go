@@ -13,6 +13,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/judge"
+	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -37,6 +39,8 @@ type Overview struct {
 
 	Failbacks      func() []api.FailbackRun   // set before the start
 	UnprotectedVMs func() []api.UnprotectedVM // set before the start
+
+	ClusterFacts func(*rpc.StatusReply, []*rpc.DiskStatus, []api.PlanSummary) []judge.Facts // set before the start
 }
 
 // AddChecks adds the health of further components, which are asked once the process has started. Call it before that.
@@ -66,35 +70,44 @@ func New(p *daemon.Process, c *cluster.Client, groups Groups, hosts Hosts, versi
 
 // Health implements admin.Overview.
 func (s *Overview) Health() api.Health {
+	var st api.Status
 	if s.proc.CheckStarted() != nil {
-		return s.health(nil)
+		return s.health(&st)
 	}
-	var groups []api.Group
-	if s.proc.HasGateway() {
-		for _, g := range s.groups.Serving() {
-			groups = append(groups, g.Summary())
-		}
-	} else {
+	for _, g := range s.groups.Serving() {
+		st.Groups = append(st.Groups, g.Summary())
+	}
+	if !s.proc.HasGateway() {
 		seen, disks, _ := s.cluster.Latest()
-		groups, _ = describe.Groups(seen, disks, s.proc.Clock.Now())
+		s.judgeAtNode(&st, seen, disks)
 	}
-	return s.health(groups)
+	return s.health(&st)
 }
 
-// health returns the most urgent problem: a fault of a component, a group that lacks protection, or else a problem of the pair.
-func (s *Overview) health(groups []api.Group) api.Health {
-	h, pair := s.componentHealth(groups), api.Health{State: api.HealthOK}
+// judgeAtNode adds the plans, the cluster's groups, and the risk that the majority depends on the home of a protected machine.
+func (s *Overview) judgeAtNode(st *api.Status, seen *rpc.StatusReply, disks []*rpc.DiskStatus) {
+	var homes []string
+	st.Plans = s.Plans()
+	for _, f := range s.ClusterFacts(seen, disks, st.Plans) {
+		st.Groups = append(st.Groups, judge.Group(f))
+		if describe.HasProtector(f.Cluster) && !describe.Away(f.Cluster) {
+			homes = append(homes, f.Cluster.GetGatewayName())
+		}
+	}
+	st.SiteRisk = describe.SiteRisk(seen, homes)
+}
+
+// health returns the most urgent problem: a fault of a component, a risk to a recovery, or else a problem of the pair.
+func (s *Overview) health(st *api.Status) api.Health {
+	h, pair := s.componentHealth(st), api.Health{State: api.HealthOK}
 	if p := s.Pair(); p != nil {
 		pair = p.Health()
 	}
-	if h.State == api.HealthOK {
-		h = recoveryHealth(groups)
+	if h.State == api.HealthOK && len(st.Groups) > 0 {
+		h = recoveryHealth(st)
 	}
-	if h.State == api.HealthOK && len(groups) > 0 {
-		h = s.machineHealth(groups)
-	}
-	if i := slices.IndexFunc(groups, func(g api.Group) bool { return g.Recovery.Rule == api.RuleTwoCopies }); i >= 0 && (h.Rule == api.RuleReadOnly || h.Rule == api.RuleUnprotected) {
-		h = recoveryHealth(groups[i : i+1])
+	if i := slices.IndexFunc(st.Groups, func(g api.Group) bool { return g.Recovery.Rule == api.RuleTwoCopies }); i >= 0 && (h.Rule == api.RuleReadOnly || h.Rule == api.RuleUnprotected) {
+		h = st.Groups[i].Recovery.Health()
 	}
 	if h.State == api.HealthOK || pair.State == api.HealthFailed || s.proc.Secondary != nil {
 		h = pair
@@ -105,23 +118,31 @@ func (s *Overview) health(groups []api.Group) api.Health {
 	return h
 }
 
-// recoveryHealth returns degraded health for the group that is most at risk, and counts the others.
-func recoveryHealth(groups []api.Group) api.Health {
-	order := []string{api.RecoveryUnprotected, api.RecoveryBehind, api.RecoveryStandbyFailed, api.RecoveryStandbyMissing, api.RecoveryFirstSync}
-	atRisk := slices.DeleteFunc(slices.Clone(groups), func(g api.Group) bool { return !g.Recovery.AtRisk() })
-	if len(atRisk) == 0 {
-		return api.Health{State: api.HealthOK}
+// recoveryHealth returns degraded health for the group that is most at risk, and counts the others. The risks of the site and of the
+// plans come after those.
+func recoveryHealth(st *api.Status) api.Health {
+	rising := []string{api.RecoveryFirstSync, api.RecoveryStandbyMissing, api.RecoveryStandbyFailed, api.RecoveryBehind, api.RecoveryUnprotected}
+	if atRisk := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return g.Recovery.Health().State == api.HealthOK }); len(atRisk) > 0 {
+		h := slices.MinFunc(atRisk, func(a, b api.Group) int {
+			return cmp.Or(slices.Index(rising, b.Recovery.State)-slices.Index(rising, a.Recovery.State), cmp.Compare(a.FullName(), b.FullName()))
+		}).Recovery.Health()
+		if others := len(atRisk) - 1; others > 0 {
+			h.Reason += "; " + english.Plural(others, "more group is", "more groups are") + " at risk"
+		}
+		return h
 	}
-	r := slices.MinFunc(atRisk, func(a, b api.Group) int {
-		return cmp.Or(slices.Index(order, a.Recovery.State)-slices.Index(order, b.Recovery.State), cmp.Compare(a.FullName(), b.FullName()))
-	}).Recovery
-	if others := len(atRisk) - 1; others > 0 {
-		r.Reason += "; " + english.Plural(others, "more group is", "more groups are") + " at risk"
+	if st.SiteRisk != nil {
+		return *st.SiteRisk
 	}
-	return api.Health{State: api.HealthDegraded, Reason: r.Reason, Action: r.Action, Rule: r.Rule}
+	for _, o := range alerts.ObservePlans(st) {
+		if o.Rule == api.RuleDrillFailed && o.Value > 0 {
+			return api.Health{State: api.HealthDegraded, Rule: o.Rule, Reason: o.Text, Action: o.Action}
+		}
+	}
+	return api.Health{State: api.HealthOK}
 }
 
-func (s *Overview) componentHealth(groups []api.Group) api.Health {
+func (s *Overview) componentHealth(st *api.Status) api.Health {
 	switch p := s.proc.Phase(); {
 	case p == api.HealthStarting:
 		what, progress := s.proc.StartProgress()
@@ -146,7 +167,7 @@ func (s *Overview) componentHealth(groups []api.Group) api.Health {
 		return h
 	}
 	if !s.proc.HasGateway() {
-		if h := s.contactHealth(groups); h.State != api.HealthOK {
+		if h := s.contactHealth(st); h.State != api.HealthOK {
 			return h
 		}
 	}
@@ -160,10 +181,10 @@ func (s *Overview) Status() api.Status {
 		Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(), Pair: s.Pair(),
 	}
 	if s.proc.CheckStarted() != nil {
-		st.Health = s.health(nil)
+		st.Health = s.health(&st)
 		return st
 	}
-	st.Store, st.Plans = describeStore(s.cluster.LocalNode, s.proc.Config.Data), s.Plans()
+	st.Store = describeStore(s.cluster.LocalNode, s.proc.Config.Data)
 	st.UnprotectedVMs, st.Failbacks = s.UnprotectedVMs(), s.Failbacks()
 	seen, disks, _ := s.cluster.Latest()
 	if seen != nil {
@@ -171,8 +192,7 @@ func (s *Overview) Status() api.Status {
 		st.Cluster = &c
 	}
 	st.Outage, st.Disks = s.cluster.Outage(), describe.Disks(disks, seen)
-	switch {
-	case s.proc.HasGateway():
+	if s.proc.HasGateway() {
 		entries := s.groups.All()
 		st.Groups = slices.Grow(st.Groups, len(entries))
 		for _, entry := range entries {
@@ -180,17 +200,18 @@ func (s *Overview) Status() api.Status {
 			st.Groups, st.Volumes = append(st.Groups, g), append(st.Volumes, volumes...)
 		}
 		st.Disks = cluster.OwnDisks(st.Disks, s.groups.Volumes())
-	case seen != nil:
-		st.Groups, st.Volumes = describe.Groups(seen, disks, st.Now)
+	} else {
+		s.judgeAtNode(&st, seen, disks)
+		st.Volumes = describe.Volumes(seen)
 	}
 	countStalled(st.Groups, disks)
-	st.SiteRisk = s.siteRisk()
-	st.Health = s.health(st.Groups)
+	st.Health = s.health(&st)
 	if s.proc.HasGateway() && len(st.Groups) == 1 { // clients that know only one group track a decision's progress by these two fields
 		if st.Started = st.Groups[0].Opened; st.Groups[0].Health.State == api.HealthStarting {
 			st.Health = st.Groups[0].Health
 		}
 	}
+	s.alerts.markClearing(&st)
 	return st
 }
 
@@ -232,12 +253,12 @@ func bucketHealth(n *raftstore.Node) api.Health {
 }
 
 // contactHealth returns degraded health for the first gateway that has stopped contacting the cluster.
-func (s *Overview) contactHealth(groups []api.Group) api.Health {
+func (s *Overview) contactHealth(st *api.Status) api.Health {
 	if h := s.cluster.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h // this comes first, because a failover needs a majority
 	}
-	if missed := api.MissedGateways(groups); len(missed) > 0 {
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: missed[0].Text(), Action: missed[0].Action(s.Plans())}
+	if missed := api.MissedGateways(st.Groups); len(missed) > 0 {
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: missed[0].Text(), Action: missed[0].Action(st.Plans)}
 	}
 	return api.Health{State: api.HealthOK}
 }

@@ -26,10 +26,10 @@ func TestFailedDiskHasBothNames(t *testing.T) {
 		"failure, then conflict": {steps: [][2]string{
 			{"failed", failed}, {"conflict", "firing disk_conflict, resolved disk_failed"}, {"clean", "resolved disk_conflict"}}},
 		"conflict, then failure":   {steps: [][2]string{{"conflict", "firing disk_conflict"}, {"failed", failed}, {"clean", repaired}}},
-		"silenced by the old name": {silence: RuleConflict, steps: [][2]string{{"failed", ""}, {"clean", ""}}},
-		"silenced by the new name": {silence: RuleDiskFailed, steps: [][2]string{{"failed", ""}, {"conflict", "firing disk_conflict"}}},
-		"off by the old name":      {rules: rules{RuleConflict: {Off: true}}, steps: [][2]string{{"failed", ""}}},
-		"configured by the new name": {rules: rules{RuleDiskFailed: {}}, silence: RuleConflict,
+		"silenced by the old name": {silence: api.RuleConflict, steps: [][2]string{{"failed", ""}, {"clean", ""}}},
+		"silenced by the new name": {silence: api.RuleDiskFailed, steps: [][2]string{{"failed", ""}, {"conflict", "firing disk_conflict"}}},
+		"off by the old name":      {rules: rules{api.RuleConflict: {Off: true}}, steps: [][2]string{{"failed", ""}}},
+		"configured by the new name": {rules: rules{api.RuleDiskFailed: {}}, silence: api.RuleConflict,
 			steps: [][2]string{{"failed", "firing disk_failed"}, {"clean", "resolved disk_failed"}}},
 	} {
 		e, now := NewEngine(mustRules(t, config.Alerts{Rules: c.rules}, 0)), start

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/appliance/config"
 )
 
@@ -22,7 +23,7 @@ func mustRules(t interface{ Fatal(...any) }, c config.Alerts, rpo time.Duration)
 }
 
 func TestAlertLife(t *testing.T) {
-	e := NewEngine([]Rule{{Name: "r", Limit: 10, Clear: 9, For: 30 * time.Second}})
+	e := NewEngine([]Rule{{Rule: rules.Rule{Name: "r", Limit: 10, For: 30 * time.Second}, Clear: 9}})
 	at := func(seconds int, value float64) string {
 		var out []string
 		for _, c := range e.Step(start.Add(time.Duration(seconds)*time.Second), []Observation{{Rule: "r", Subject: "s", Value: value}}) {
@@ -60,7 +61,7 @@ func TestAlertLife(t *testing.T) {
 // before its time.
 func TestChangesAlternate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		e := NewEngine([]Rule{{Name: "r", Limit: 10, Clear: 9, For: 20 * time.Second}})
+		e := NewEngine([]Rule{{Rule: rules.Rule{Name: "r", Limit: 10, For: 20 * time.Second}, Clear: 9}})
 		now, last, above := start, "", time.Time{}
 		for range 100 {
 			now = now.Add(time.Duration(rapid.IntRange(1, 40).Draw(t, "s")) * time.Second)
@@ -87,20 +88,20 @@ func TestChangesAlternate(t *testing.T) {
 func TestRules(t *testing.T) {
 	limit, wait := 0.5, config.Duration(time.Hour)
 	got := mustRules(t, config.Alerts{Rules: map[config.RuleName]config.AlertRule{"node_down": {Off: true}, "capacity": {Limit: &limit, For: &wait}}}, 20*time.Second)
-	if len(got) != len(defaults)-1 {
+	if len(got) != len(rules.All)-1 {
 		t.Errorf("%d rules", len(got))
 	}
 	for _, r := range got {
 		switch r.Name {
-		case RuleLag:
+		case api.RuleLag:
 			if r.Limit != 20 || r.Clear != 18 {
 				t.Errorf("%+v", r)
 			}
-		case RuleCapacity:
+		case api.RuleCapacity:
 			if r.Limit != 0.5 || r.For != time.Hour {
 				t.Errorf("%+v", r)
 			}
-		case RuleNodeDown:
+		case api.FaultNodeDown:
 			t.Error("a rule that is off is there")
 		}
 	}
@@ -121,33 +122,35 @@ func TestEachRule(t *testing.T) {
 			Certificates: map[string]time.Time{"node.crt": start.AddDate(0, 1, 0)}}
 	}
 	for want, spoil := range map[string]func(f *Facts){
-		"":      func(f *Facts) { f.Status.Groups[0].Replication, f.Status.Groups[0].Moved = "fenced", true }, // as it is to be
-		RuleLag: func(f *Facts) { f.Lag["main"] = api.Lag{LagSeconds: 301, Bottleneck: api.LagLink} },
-		RuleStandbyMissing: func(f *Facts) {
-			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: RuleStandbyMissing, Reason: "no disk", Action: "add one"}
-			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: RuleStandbyMissing}
+		"":          func(f *Facts) { f.Status.Groups[0].Replication, f.Status.Groups[0].Moved = "fenced", true }, // as it is to be
+		api.RuleLag: func(f *Facts) { f.Lag["main"] = api.Lag{LagSeconds: 301, Bottleneck: api.LagLink} },
+		api.RuleStandbyMissing: func(f *Facts) {
+			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: api.RuleStandbyMissing,
+				Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleStandbyMissing, Text: "no disk", Action: "add one"}}}
+			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: api.RuleStandbyMissing}
 		},
-		RuleUnprotected: func(f *Facts) {
-			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryUnprotected, Rule: RuleUnprotected, Reason: "cut over", Action: "restore it"}
-			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: RuleUnprotected}
+		api.RuleUnprotected: func(f *Facts) {
+			f.Status.Groups[0].Recovery = api.Recovery{State: api.RecoveryUnprotected, Rule: api.RuleUnprotected,
+				Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleUnprotected, Text: "cut over", Action: "restore it"}}}
+			f.Status.Health = api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected}
 		},
-		RuleProviders: func(f *Facts) { // an expired certificate does not make the group read-only
+		api.RuleProviders: func(f *Facts) { // an expired certificate does not make the group read-only
 			g := &f.Status.Groups[0]
 			g.Replication, g.CutOff, g.Error, g.Health.Action = "stopped", true, "the certificate has expired", "renew it"
 			f.Status.Outage = &api.Outage{Reason: "bad certificate"}
 		},
-		RuleLogBudget:   func(f *Facts) { f.Status.Groups[0].Log.UsedBytes = 81 },
-		RuleReadOnly:    func(f *Facts) { f.Status.Groups[0].Replication = "blocked" },
-		RuleMismatch:    func(f *Facts) { f.Mismatch = map[string]string{"volume v": "differs"} },
-		RuleConflict:    func(f *Facts) { f.Status.Disks[0].State = "conflict" },
-		RuleNodeDown:    func(f *Facts) { f.Status.Cluster.Nodes[0].Reachable = false },
-		RuleCapacity:    func(f *Facts) { f.Space["/data"] = Space{91, 100} },
-		RuleQuota:       func(f *Facts) { f.Status.Groups[0].Quota.Held = 91 },
-		RuleCertificate: func(f *Facts) { f.Certificates["node.crt"] = start.AddDate(0, 0, 13) },
-		RuleScrambled: func(f *Facts) {
+		api.RuleLogBudget:   func(f *Facts) { f.Status.Groups[0].Log.UsedBytes = 81 },
+		api.RuleReadOnly:    func(f *Facts) { f.Status.Groups[0].Replication = "blocked" },
+		api.RuleMismatch:    func(f *Facts) { f.Mismatch = map[string]string{"volume v": "differs"} },
+		api.RuleConflict:    func(f *Facts) { f.Status.Disks[0].State = "conflict" },
+		api.FaultNodeDown:   func(f *Facts) { f.Status.Cluster.Nodes[0].Reachable = false },
+		api.RuleCapacity:    func(f *Facts) { f.Space["/data"] = Space{91, 100} },
+		api.RuleQuota:       func(f *Facts) { f.Status.Groups[0].Quota.Held = 91 },
+		api.RuleCertificate: func(f *Facts) { f.Certificates["node.crt"] = start.AddDate(0, 0, 13) },
+		api.RuleScrambled: func(f *Facts) {
 			f.Scrambled = map[string]Rise{"v": {Scrambled: 100 << 20, Changed: 110 << 20, Before: Sample{Point: 4711}}}
 		},
-		RuleNodeLacks: func(f *Facts) {
+		api.FaultNodeLacks: func(f *Facts) {
 			f.Status.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeLacks, Node: "p1", Reason: "it lacks points", Action: "wait"}}
 		},
 	} {
@@ -158,7 +161,7 @@ func TestEachRule(t *testing.T) {
 		got := ""
 		for _, a := range e.open {
 			got += a.Rule.Name
-			if a.Text == "" || a.Action == "" && a.Rule.Name != RuleLag {
+			if a.Text == "" || a.Action == "" && a.Rule.Name != api.RuleLag {
 				t.Errorf("%s: text %q, action %q", a.Rule.Name, a.Text, a.Action)
 			}
 		}
@@ -217,7 +220,7 @@ func TestRiseFromNothing(t *testing.T) {
 }
 
 func TestAlertSaysThatItsCauseHasEnded(t *testing.T) {
-	e := NewEngine([]Rule{{Name: "r"}})
+	e := NewEngine([]Rule{{Rule: rules.Rule{Name: "r"}}})
 	for i, step := range []struct {
 		value float64
 		noted bool

@@ -3,12 +3,15 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -35,13 +38,13 @@ func Evaluate(f *Facts) (out []Observation) {
 	}
 	for _, g := range f.Status.Groups {
 		observeGroup(f, g, see)
-		out = append(out, slices.Concat(observeLock(g), observeRecovery(g), observeMachine(g))...)
+		out = append(out, slices.Concat(observeLock(g), observeRecovery(g))...)
 	}
 	for _, d := range f.Status.Disks {
 		if h := d.Health(); h.State != api.HealthOK {
 			see(h.Rule, d.Place, 1, h.Action, "%s", h.Reason)
 		} else if d.State == api.DiskUnknown {
-			out = append(out, unknownValue(RuleConflict, d.Place), unknownValue(RuleDiskFailed, d.Place))
+			out = append(out, unknownValue(api.RuleConflict, d.Place), unknownValue(api.RuleDiskFailed, d.Place))
 		}
 	}
 	if c := f.Status.Cluster; c != nil {
@@ -49,7 +52,7 @@ func Evaluate(f *Facts) (out []Observation) {
 	}
 	for dir, s := range f.Space {
 		if s.Size > 0 {
-			see(RuleCapacity, dir, float64(s.Used)/float64(s.Size), api.Step("free space on it, or keep fewer recovery points", "weir snapshot retention VOLUME"),
+			see(api.RuleCapacity, dir, float64(s.Used)/float64(s.Size), api.Step("free space on it, or keep fewer recovery points", "weir snapshot retention VOLUME"),
 				"the file system of %s has %s free of %s", dir, humanize.IBytes(s.Size-s.Used), humanize.IBytes(s.Size))
 		}
 	}
@@ -58,17 +61,17 @@ func Evaluate(f *Facts) (out []Observation) {
 		if end.Before(f.Now) {
 			verb = "expired"
 		}
-		see(RuleCertificate, file, f.Now.Sub(end).Hours()/24, api.Step("to renew it", "weir cert renew"), "certificate %s %s at %s", file, verb,
+		see(api.RuleCertificate, file, f.Now.Sub(end).Hours()/24, api.Step("to renew it", "weir cert renew"), "certificate %s %s at %s", file, verb,
 			end.Local().Format(time.DateTime))
 	}
 	for what, text := range f.Mismatch {
-		see(RuleMismatch, what, 1, api.Steps(api.Step("to list the ranges that differ", "weir verify"), api.Step("to repair the provider's copies", "weir scrub")), "%s", text)
+		see(api.RuleMismatch, what, 1, api.Steps(api.Step("to list the ranges that differ", "weir verify"), api.Step("to repair the provider's copies", "weir scrub")), "%s", text)
 	}
 	for what, text := range f.Twins {
-		see(RuleDuplicateInitiator, what, 1, "give each host its own initiator name, then log in again; on Linux the name is in /etc/iscsi/initiatorname.iscsi", "%s", text)
+		see(api.RuleDuplicateInitiator, what, 1, "give each host its own initiator name, then log in again; on Linux the name is in /etc/iscsi/initiatorname.iscsi", "%s", text)
 	}
 	for volume, r := range f.Scrambled {
-		see(RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
+		see(api.RuleScrambled, volume, r.bytes(), r.action(volume), "%s", r.text(volume))
 	}
 	out = slices.Concat(out, observeProviders(&f.Status), observeGateways(f.Status.Groups, f.Status.Plans), observePair(f.Status.Pair))
 	if h := f.Status.SiteRisk; h != nil {
@@ -81,54 +84,69 @@ func Evaluate(f *Facts) (out []Observation) {
 	for what, why := range f.Scrubs { // they explain no degraded health
 		see(api.RuleScrubOverdue, what, 1, "remove the cause, or raise the setting scrub_every", "the scrub of %s is overdue, so damage may go unnoticed: %s", what, why)
 	}
-	return slices.Concat(out, health, observePlans(&f.Status)) // a plan's alert explains no degraded health
+	return slices.Concat(out, health, ObservePlans(&f.Status)) // a plan's alert explains no degraded health
+}
+
+// MarkClearing marks the alerts of st whose cause has ended, because an alert outlasts its cause by ClearFor. f supplies the facts
+// that a status lacks.
+func MarkClearing(st *api.Status, f Facts) {
+	f.Status = *st
+	seen := Evaluate(&f)
+	for i, a := range st.Alerts {
+		st.Alerts[i].Clearing = !slices.ContainsFunc(seen, func(o Observation) bool {
+			return o.Rule == a.Rule && (o.Subject == a.Subject || o.Subject == "") && (math.IsNaN(o.Value) || o.Value > clearLevel(a.Limit))
+		})
+	}
 }
 
 func observeGroup(f *Facts, g api.Group, see func(rule, subject string, value float64, action, format string, args ...any)) {
 	if l, ok := f.Lag[g.Name]; ok && l.Bottleneck != api.LagOff {
-		see(RuleLag, g.Name, l.LagSeconds, l.Action, "group %s is %s behind: %s", g.Name, api.Age(l.LagSeconds), l.Reason)
+		see(api.RuleLag, g.Name, l.LagSeconds, l.Action, "group %s is %s behind: %s", g.Name, api.Age(l.LagSeconds), l.Reason)
 	}
 	if b := g.Log.BudgetBytes; b > 0 {
-		see(RuleLogBudget, g.Name, float64(g.Log.UsedBytes)/float64(b),
+		see(api.RuleLogBudget, g.Name, float64(g.Log.UsedBytes)/float64(b),
 			api.Step("a larger --log-budget gives more time; to see what slows replication down", "weir group lag "+shell.Word(g.Name)),
 			"the write log of group %s holds %s of %s", g.Name, humanize.IBytes(uint64(g.Log.UsedBytes)), humanize.IBytes(uint64(b)))
 	}
 	if q := g.Quota; q != nil && q.Bytes > 0 {
-		see(RuleQuota, g.Name, float64(q.Held)/float64(q.Bytes), api.QuotaAction(g.FullName()),
+		see(api.RuleQuota, g.Name, float64(q.Held)/float64(q.Bytes), api.QuotaAction(g.FullName()),
 			"group %s uses %s of its quota of %s", g.Name, humanize.IBytes(uint64(q.Held)), humanize.IBytes(uint64(q.Bytes)))
 	}
 	if failing := g.FailingSchedules; len(failing) > 0 {
-		see(RuleSchedule, g.Name, 1, api.Step("remove the cause; the gateway retries automatically. To see all schedules of the group", "weir snapshot schedule list --group "+shell.Word(g.Name)),
+		see(api.RuleSchedule, g.Name, 1, api.Step("remove the cause; the gateway retries automatically. To see all schedules of the group", "weir snapshot schedule list --group "+shell.Word(g.Name)),
 			"schedule %s of group %s cannot create its snapshot: %s", failing[0].Name, g.Name, failing[0].Error)
 	}
-	// A group whose certificate is invalid is stopped and cut off, but accepts writes. RuleProviders reports it.
+	// A group whose certificate is invalid is stopped and cut off, but accepts writes. api.RuleProviders reports it.
 	stopped := g.Replication == "blocked" || g.Replication == "fenced" || g.Replication == "stopped" && !g.CutOff
-	// After a live migration, the old gateway deletes its fenced copy within seconds. RuleHealth reports one that stays.
+	// After a live migration, the old gateway deletes its fenced copy within seconds. api.RuleHealth reports one that stays.
 	migrated := g.Protection != nil && g.Protection.Kind == api.SourceVM && g.Protection.State == api.ProtectionPromoted && g.Elsewhere == nil
-	see(RuleReadOnly, g.Name, boolValue((stopped || len(g.Choices) > 0) && !g.Moved && !migrated),
+	see(api.RuleReadOnly, g.Name, boolValue((stopped || len(g.Choices) > 0) && !g.Moved && !migrated),
 		cmp.Or(g.Health.Action, api.Step("to see what you can decide", "weir group show "+shell.Word(g.Name))),
 		"group %s: %s", g.Name, cmp.Or(g.Health.Reason, g.Error, "replication is "+g.Replication))
 }
 
-// observeRecovery observes the gaps in a group's protection that no other rule reports.
+// observeRecovery observes the problems of a group and its machine, with one observation for each rule.
 func observeRecovery(g api.Group) (out []Observation) {
 	r, subject := g.Recovery, g.FullName()
-	switch {
-	case r.Rule == RuleUnprotected && g.Replication == "fenced" && !g.Moved: // RuleReadOnly reports the failover
-	case r.Rule == RuleUnprotected, r.Rule == RuleStandbyMissing:
-		out = append(out, Observation{r.Rule, subject, 1, r.Reason, r.Action})
-	case r.Rule == api.RuleTwoCopies:
-		out = append(out, Observation{r.Rule, subject, 1, r.Reason, r.Action})
-		fallthrough
-	case r.AtRisk(), r.State == api.RecoveryUnknown, r.State == "": // another problem may hide these two
-		out = append(out, unknownValue(RuleUnprotected, subject), unknownValue(RuleStandbyMissing, subject))
+	for _, p := range r.Problems {
+		switch i := slices.IndexFunc(out, func(o Observation) bool { return o.Rule == p.Rule }); {
+		case !rules.Named(p.Rule).Judged || p.Severity == api.SeverityNotice:
+		case p.Rule == api.RuleUnprotected && g.Replication == "fenced" && !g.Moved: // RuleReadOnly reports the failover
+		case i >= 0:
+			out[i].Text += "; " + strings.TrimPrefix(p.Text, "machine "+g.Name+": ")
+		default:
+			out = append(out, Observation{p.Rule, subject, 1, p.Text, p.Action})
+		}
+	}
+	if r.State == api.RecoveryUnknown || r.State == "" || r.StandbyUnknown || r.Rule == api.RuleReadOnly { // these two could not be checked
+		out = append(out, unknownValue(api.RuleUnprotected, subject), unknownValue(api.RuleStandbyMissing, subject))
 	}
 	switch {
 	case !g.Awaited():
 	case g.LagUnknown:
-		out = append(out, unknownValue(RuleLag, subject))
+		out = append(out, unknownValue(api.RuleLag, subject))
 	default:
-		out = append(out, Observation{RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
+		out = append(out, Observation{api.RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
 			api.Step("to see what slows it down, run on gateway "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))})
 	}
 	return out

@@ -1,9 +1,12 @@
 package alerts
 
-import "github.com/weirstor/weir/admin/api"
+import (
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/rules"
+)
 
 // GroupsOf returns a function that maps an alert to the name of its group, or to "" if it concerns no group.
-func GroupsOf(st *api.Status) func(*Alert) string {
+func GroupsOf(st *api.Status) func(rule, subject string) string {
 	groups, volumes, disks := map[string]string{}, map[string]string{}, map[string]string{}
 	for _, g := range st.Groups {
 		groups[g.Name], groups[g.ID], groups[g.FullName()] = g.Name, g.Name, g.Name
@@ -14,18 +17,8 @@ func GroupsOf(st *api.Status) func(*Alert) string {
 	for _, d := range st.Disks {
 		disks[d.Place] = groups[d.GroupID]
 	}
-	return func(a *Alert) string {
-		switch a.Rule.Name {
-		case RuleLag, RuleLogBudget, RuleReadOnly, RuleQuota, RuleLockedQuota, RuleProviders, RuleGatewaySilent, RuleMachine, RuleUnprotected,
-			RuleStandbyMissing, RuleSchedule, api.RuleTwoCopies, RuleHealth:
-			return groups[a.Subject]
-		case RuleScrambled, RuleMismatch:
-			return volumes[a.Subject]
-		case RuleConflict, RuleDiskFailed:
-			return disks[a.Subject]
-		}
-		return ""
-	}
+	bySubject := map[rules.Subject]map[string]string{rules.Group: groups, rules.Volume: volumes, rules.Disk: disks}
+	return func(rule, subject string) string { return bySubject[rules.Named(rule).Subject][subject] }
 }
 
 // observeGroupHealth applies the check of observeHealth to each group if there are several, so that one group's problem
@@ -37,7 +30,7 @@ func observeGroupHealth(st *api.Status, others []Observation) (out []Observation
 	groupOf, wrong, told := GroupsOf(st), map[string][]Observation{}, map[string]bool{}
 	for _, o := range others {
 		if o.Value >= 1 {
-			group := groupOf(&Alert{Rule: Rule{Name: o.Rule}, Subject: o.Subject})
+			group := groupOf(o.Rule, o.Subject)
 			wrong[group] = append(wrong[group], o)
 		}
 	}
@@ -45,10 +38,10 @@ func observeGroupHealth(st *api.Status, others []Observation) (out []Observation
 		switch h := g.Health; {
 		case h.State == api.HealthOK || h.State == "":
 		case h.State == api.HealthStarting, isExplained(h, wrong[g.Name]), isExplained(h, wrong[""]), told[h.Reason]:
-			out = append(out, unknownValue(RuleHealth, g.Name))
+			out = append(out, unknownValue(api.RuleHealth, g.Name))
 		default:
 			told[h.Reason] = true
-			out = append(out, Observation{RuleHealth, g.Name, 1, "group " + g.Name + " is " + h.State + ": " + h.Reason, h.Action})
+			out = append(out, Observation{api.RuleHealth, g.Name, 1, "group " + g.Name + " is " + h.State + ": " + h.Reason, h.Action})
 		}
 	}
 	return out

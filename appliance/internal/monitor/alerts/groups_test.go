@@ -16,13 +16,13 @@ func TestAlertsOfSeveralGroups(t *testing.T) {
 	}{
 		"one group's trouble hides no other's": {api.Status{Health: degraded("read-only"), Groups: []api.Group{
 			{Name: "a", Replication: "fenced", Health: degraded("read-only")}, {Name: "b", Health: degraded("a revert has stopped")}}},
-			[]string{RuleReadOnly + " a", RuleHealth + " b"}},
+			[]string{api.RuleReadOnly + " a", api.RuleHealth + " b"}},
 		"one link": {api.Status{Health: degraded("cut"), Outage: &api.Outage{}, Groups: []api.Group{
 			{Name: "a", CutOff: true, Health: degraded("cut")}, {Name: "b", CutOff: true, Health: degraded("cut")}}},
-			[]string{RuleProviders + " " + allGroups}},
+			[]string{api.RuleProviders + " " + allGroups}},
 		"one gateway": {api.Status{Groups: []api.Group{
 			{Name: "a", Gateway: silent, Volumes: []string{"v"}}, {Name: "b", Gateway: silent, Volumes: []string{"w"}}}},
-			[]string{RuleGatewaySilent + " gw"}},
+			[]string{api.RuleGatewaySilent + " gw"}},
 	} {
 		var got []string
 		for _, o := range Evaluate(&Facts{Status: c.status}) {

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// observePlans observes the readiness and the drills of the recovery plans.
-func observePlans(st *api.Status) (out []Observation) {
+// ObservePlans observes the readiness and the drills of the recovery plans.
+func ObservePlans(st *api.Status) (out []Observation) {
 	if st.Outage != nil { // the node's copy of the plans may be outdated, or not loaded yet
 		return []Observation{unknownValue(api.RulePlanNotReady, ""), unknownValue(api.RuleDrillFailed, ""), unknownValue(api.RuleDrillOverdue, "")}
 	}

@@ -39,7 +39,7 @@ func (r Rise) isSpike() bool {
 	return float64(r.Scrambled) >= riseFraction*float64(r.Changed) && r.Scrambled >= riseTimes*r.Usual
 }
 
-// bytes returns the value for RuleScrambled: the scrambled bytes if the rise is sudden, and otherwise 0.
+// bytes returns the value for api.RuleScrambled: the scrambled bytes if the rise is sudden, and otherwise 0.
 func (r Rise) bytes() float64 {
 	if !r.isSpike() {
 		return 0

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/rules"
 )
 
 // unknownValue returns an observation that marks a rule's value as unknown for a subject, or for all subjects if subject is
@@ -15,22 +16,18 @@ func unknownValue(rule, subject string) Observation {
 	return Observation{Rule: rule, Subject: subject, Value: math.NaN()}
 }
 
-// needCluster lists the rules that cannot be evaluated without a response from the cluster.
-var needCluster = []string{
-	RuleConflict, RuleDiskFailed, RuleNodeDown, RuleMajority, RuleNodeFull, RuleNodeLacks, RuleBucket, RuleQuota, RuleLockedQuota, RuleGatewaySilent,
-	RuleStandbyMissing, api.RuleTwoCopies, api.RuleSiteMajority,
-}
-
 // observeProviders returns the observations for an outage in which no provider node is reachable.
 func observeProviders(st *api.Status) (out []Observation) {
 	if st.Outage == nil {
 		return nil
 	}
-	for _, rule := range needCluster {
-		out = append(out, unknownValue(rule, ""))
+	for _, r := range rules.All {
+		if r.NeedsCluster {
+			out = append(out, unknownValue(r.Name, ""))
+		}
 	}
 	if st.Role == api.RoleProvider { // it learns about the groups from the cluster
-		out = append(out, unknownValue(RuleLag, ""), unknownValue(RuleUnprotected, ""))
+		out = append(out, unknownValue(api.RuleLag, ""), unknownValue(api.RuleUnprotected, ""))
 	}
 	cut := slices.DeleteFunc(slices.Clone(st.Groups), func(g api.Group) bool { return !g.CutOff })
 	if len(cut) == 0 {
@@ -41,9 +38,9 @@ func observeProviders(st *api.Status) (out []Observation) {
 		cause, action = g.Error, g.Health.Action
 	}
 	if len(cut) > 1 { // the groups share one link, so raise one alert
-		return append(out, Observation{RuleProviders, allGroups, 1, fmt.Sprintf("%s; %d groups are not being replicated", cause, len(cut)), action})
+		return append(out, Observation{api.RuleProviders, allGroups, 1, fmt.Sprintf("%s; %d groups are not being replicated", cause, len(cut)), action})
 	}
-	return append(out, Observation{RuleProviders, g.Name, 1, cause + "; " + g.ExposureText(), action})
+	return append(out, Observation{api.RuleProviders, g.Name, 1, cause + "; " + g.ExposureText(), action})
 }
 
 // observeGateways observes, at a provider, whether the gateways are in contact. If there are several and all are
@@ -69,13 +66,13 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 		}
 		gateways[g.Gateway.Name], allSilent = true, allSilent && g.Gateway.State == api.GatewaySilent
 		if g.Gateway.State == api.GatewayUnknown {
-			out = append(out, unknownValue(RuleGatewaySilent, subject(g)), unknownValue(RuleGatewaySilent, allGateways))
+			out = append(out, unknownValue(api.RuleGatewaySilent, subject(g)), unknownValue(api.RuleGatewaySilent, allGateways))
 		}
 	}
 	var texts []string
 	for _, m := range api.MissedGateways(groups) {
 		texts = append(texts, m[0].Gateway.Text())
-		out = append(out, Observation{RuleGatewaySilent, subject(m[0]), 1, m.Text(), m.Action(plans)})
+		out = append(out, Observation{api.RuleGatewaySilent, subject(m[0]), 1, m.Text(), m.Action(plans)})
 	}
 	if len(gateways) < 2 || !allSilent {
 		return out
@@ -83,7 +80,7 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 	if len(texts) > gatewayNamesMax {
 		texts = append(texts[:gatewayNamesMax], fmt.Sprintf("and %d more", len(texts)-gatewayNamesMax))
 	}
-	return []Observation{unknownValue(RuleGatewaySilent, ""), {RuleGatewaySilent, allGateways, 1, "no gateway is online: " + strings.Join(texts, "; "),
+	return []Observation{unknownValue(api.RuleGatewaySilent, ""), {api.RuleGatewaySilent, allGateways, 1, "no gateway is online: " + strings.Join(texts, "; "),
 		api.Step("check this site's link first; then, for each site that is lost", "weir failover GATEWAY")}}
 }
 
@@ -100,24 +97,21 @@ func observeHealth(st *api.Status, others []Observation) Observation {
 	h := st.Health
 	unneeded := st.Outage != nil && len(st.Groups) > 0 && !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return !g.Moved && g.Replication != "off" })
 	if h.State != api.HealthFailed && (h.State != api.HealthDegraded || unneeded) {
-		return Observation{Rule: RuleHealth, Subject: subject}
+		return Observation{Rule: api.RuleHealth, Subject: subject}
 	}
 	if isExplained(h, others) {
-		return unknownValue(RuleHealth, subject)
+		return unknownValue(api.RuleHealth, subject)
 	}
-	return Observation{RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
+	return Observation{api.RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
 }
-
-// aboutRecovery lists the rules whose alerts must not hide a fault of a component.
-var aboutRecovery = []string{RuleLag, RuleUnprotected, RuleStandbyMissing, RuleSchedule, api.RuleTwoCopies, api.RuleSiteMajority, api.RuleDrillFailed}
 
 // isExplained reports whether one of the other observations may already explain the degraded state h.
 func isExplained(h api.Health, others []Observation) bool {
-	return h.State == api.HealthDegraded && slices.ContainsFunc(defaults, func(r Rule) bool {
+	return h.State == api.HealthDegraded && slices.ContainsFunc(rules.All, func(r rules.Rule) bool {
 		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
-		if slices.Contains(aboutRecovery, r.Name) {
+		if r.AboutRecovery {
 			return h.Rule == r.Name
 		}
-		return (r.Limit == 0 || r.Name == RuleQuota) && slices.ContainsFunc(others, wrong)
+		return (r.Limit == 0 || r.Name == api.RuleQuota) && slices.ContainsFunc(others, wrong)
 	})
 }

@@ -33,7 +33,8 @@ func TestSites(t *testing.T) {
 	}
 	behind, noDisk := gateways(0, "heard"), gateways(0, "heard")
 	behind.Groups[0].LagSeconds = 301
-	noDisk.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: RuleStandbyMissing}
+	noDisk.Groups[0].Recovery = api.Recovery{State: api.RecoveryStandbyMissing, Rule: api.RuleStandbyMissing,
+		Problems: []api.RecoveryProblem{{Severity: api.SeverityRisk, Rule: api.RuleStandbyMissing}}}
 	for name, steps := range map[string][]step{
 		"silent over a restart of the cluster": {
 			{gateways(0, "unknown"), ""}, {gateways(0, "silent"), "firing gateway_silent a/main"},

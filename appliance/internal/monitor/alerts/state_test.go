@@ -4,25 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/target/errkind"
 )
-
-// The configuration's list of rule names matches the default rules.
-func TestRuleNames(t *testing.T) {
-	var have []config.RuleName
-	for _, r := range defaults {
-		have = append(have, config.RuleName(r.Name))
-	}
-	if !slices.Equal(have, config.RuleNames) {
-		t.Errorf("rules %v, the configuration knows %v", have, config.RuleNames)
-	}
-}
 
 // watched wraps an engine to record its changes and messages.
 type watched struct {
@@ -31,7 +19,7 @@ type watched struct {
 }
 
 func watchedRules() []Rule {
-	return []Rule{{Name: "r", Limit: 10, Clear: 9, For: 30 * time.Second}, {Name: "q", Limit: 10, Clear: 9}}
+	return []Rule{{Rule: rules.Rule{Name: "r", Limit: 10, For: 30 * time.Second}, Clear: 9}, {Rule: rules.Rule{Name: "q", Limit: 10}, Clear: 9}}
 }
 
 // step returns the alert changes and the notifications, each formatted as "subject status".

@@ -3,13 +3,14 @@ package plans
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
+	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
@@ -37,25 +38,23 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 	var gateways []string
 	for _, m := range p.Plan.Machines {
 		g := groups[p.GroupIDs[m.Group]]
-		if g == nil || isAway(g, p.Node) {
+		if g == nil {
 			continue
 		}
-		record, age := g.GetMachine(), describe.Group(g, now).LagSeconds
-		limit := cmp.Or(time.Duration(g.GetContact().GetPolicy().GetLagLimitMs())*time.Millisecond, api.DefaultLagLimit).Seconds()
-		details := "For details, run: weir machine show " + shell.Word(record.GetName())
+		verdict := judge.Machine(judge.FromCluster(g, now))
 		switch other := groups.replacement(g); {
+		case isAway(g, p.Node) && verdict.Kind == api.SourceVM && describe.FailoverTerm(g) != 0:
+			f.problem("%s has been failed over to %s. To bring it home, run: weir failback --plan %s", m.Group, verdict.Live.Where(), shell.Word(p.Plan.Name))
+		case isAway(g, p.Node):
+			f.problem("%s has been cut over or failed over, and no gateway protects its machine.", m.Group)
 		case other != nil:
 			f.problem("%s was replaced by the new group %s, so a failover would start from outdated data. Set the plan again with that group.", m.Group, describe.GroupName(other))
 		case !inUse(g):
 			f.problem("Gateway %s no longer replicates %s. Restore the group, or remove it from the plan.", g.GetGatewayName(), m.Group)
-		case len(describe.OtherCopies(record)) > 0:
-			f.problem("%s has a second copy that is not shut down. %s", m.Group, details)
-		case record.GetKind() != "" && !describe.HasProtector(g):
-			f.problem("Nothing copies the machine of %s. %s", m.Group, details)
-		case record.GetKind() != "" && age > limit:
-			f.problem("The last round of %s is older than its limit of %s. %s", m.Group, api.Age(limit), details)
+		case verdict.Unready != "":
+			f.problem("%s. For details, run: weir machine show %s", strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:], shell.Word(verdict.Name))
 		}
-		if record.GetLive() == nil {
+		if !verdict.Away {
 			gateways = append(gateways, g.GetGatewayName())
 		}
 	}
@@ -68,14 +67,6 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 // isAway reports whether a plan at the node has nothing to fail over for the group, because its machine has already left.
 func isAway(g *rpc.GroupStatus, node string) bool {
 	return hasLeft(g) || describe.Adopted(g) && g.GetMachine().GetLive().GetNode() == node
-}
-
-// awayProblem explains why a plan is not ready while isAway is true for one of its groups.
-func awayProblem(plan, name string, g *rpc.GroupStatus) string {
-	if m := g.GetMachine(); m.GetKind() == api.SourceVM && describe.FailoverTerm(g) != 0 {
-		return fmt.Sprintf("%s has been failed over to %s. To bring it home, run: weir failback --plan %s", name, describe.Place(m.GetLive()).Where(), shell.Word(plan))
-	}
-	return name + " has been cut over or failed over, and no gateway protects its machine."
 }
 
 // leftAt returns the term that identifies the failover or cutover of a group, if it has left its gateway.

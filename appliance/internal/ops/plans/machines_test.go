@@ -23,7 +23,7 @@ func TestReadinessNeedsEvidence(t *testing.T) {
 		{"older than its limit", func(s *fakeSite) { *s.db.Contact.LagMs = 0 }}, // the gateway knows of no round
 		{"Nothing copies", func(s *fakeSite) { s.db.Machine.Protector = "" }},
 		{"no longer replicates", func(s *fakeSite) { s.db.Contact.Policy = &rpc.GroupPolicy{Retired: true} }},
-		{"second copy", func(s *fakeSite) { s.db.Machine.SetSighting("gw2", rpc.SightingRunning, nil) }},
+		{"another copy is running", func(s *fakeSite) { s.db.Machine.SetSighting("gw2", rpc.SightingRunning, nil) }},
 		{"both of its nodes", func(s *fakeSite) { s.nodes = []*rpc.NodeStatus{{Name: "p1", Voter: true}, {Name: "p2", Voter: true}} }},
 		{"was replaced", func(s *fakeSite) {
 			s.db.Contact.Policy = &rpc.GroupPolicy{Retired: true}

@@ -92,8 +92,9 @@ func (s *Service) prepareMove(ctx context.Context, p *plan, groups groupSet, dis
 		return nil, err
 	}
 	p.Readiness = found
-	if !found.Ready() {
-		return nil, fmt.Errorf("%w: plan %s is %s; to see why, on node %s, run: weir recovery check %s", api.ErrConflict, p.name(), found.Text(), s.node(), shell.Word(p.name()))
+	if !found.Ready() || p.countAway(groups) > 0 {
+		return nil, fmt.Errorf("%w: plan %s is %s; to see why, on node %s, run: weir recovery check %s", api.ErrConflict, p.name(), s.summary(p, groups).Readiness.Text(),
+			s.node(), shell.Word(p.name()))
 	}
 	disks, err := s.cluster.Disks(ctx)
 	if err != nil {

@@ -88,7 +88,7 @@ func (s *Service) maintain(ctx context.Context) {
 }
 
 // countAway returns the number of the plan's machines that have left their home.
-func (p *plan) countAway(groups groupSet) (n int) {
+func (p *planRecord) countAway(groups groupSet) (n int) {
 	for _, id := range p.GroupIDs {
 		if isAway(groups[id], p.Node) {
 			n++
@@ -119,8 +119,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		case g == nil:
 			f.problem("The cluster no longer has the group that was called %s. Remove it from the plan, or set the plan again.", m.Group)
 			continue
-		case isAway(g, s.node()):
-			f.problem("%s", awayProblem(p.Plan.Name, m.Group, g))
+		case isAway(g, s.node()): // currentProblems reports it
 			continue
 		case errs[i] != nil:
 			f.problem("The definition of %s cannot be read: %v.", m.Group, errs[i])
@@ -133,7 +132,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		f.checkChecks(m, s.proc.Config.CheckHooks)
 	}
 	s.checkNode(&f, p.Plan)
-	if len(f.Problems) == 0 {
+	if len(f.Problems) == 0 && p.countAway(groups) == 0 {
 		s.tryFailovers(limited, &f, p, groups)
 	}
 	toStart := p.Plan // the domain of a machine that has left is not an obstacle, but the machine itself

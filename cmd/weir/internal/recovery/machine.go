@@ -2,6 +2,8 @@ package recovery
 
 import (
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,7 +42,7 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 		p.Line("No protected machine is known. A node knows a machine once its gateway and all nodes run release 0.4.0 or later.")
 		render.Advice(p, "", api.Step("To protect a VM, run on its host", "weir protect vm NAME"))
 	} else {
-		p.Row("MACHINE", "STATE", "PLACE", "WOULD LOSE", "COMPARED", "LAST DRILL")
+		p.Row("MACHINE", "STATE", "PLACE", "WOULD LOSE", "COMPARED", "LAST DRILL", "OPERATION")
 	}
 	for _, m := range list.Items {
 		loss := "unknown"
@@ -49,7 +51,7 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 		} else if !m.LastRound.IsZero() && !m.Away {
 			loss = "all since " + output.Time(m.LastRound)
 		}
-		p.Row(m.Name, m.State, m.Live.Where(), loss, output.Time(m.Compared), output.OrDash(m.LastDrill))
+		p.Row(m.Name, m.State, m.Live.Where(), loss, output.Time(m.Compared), output.OrDash(m.LastDrill), output.OrDash(m.Operation))
 	}
 	advised := map[string]bool{} // the machines of a plan share their command
 	for _, m := range list.Items {
@@ -57,6 +59,9 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 			advised[m.Next+m.NextAt] = true
 			p.Line("\n%s: %s", m.Name, m.Reason)
 			showNextCommand(p, m)
+		}
+		for _, problem := range otherProblems(m) {
+			p.Line("%s: %s", m.Name, problem.Text)
 		}
 	}
 	for _, h := range list.Hosts {
@@ -84,6 +89,9 @@ func showMachineStatus(p *output.Printer, m api.MachineStatus) {
 	if m.Reason != "" {
 		p.Line("reason\t%s", m.Reason)
 	}
+	if m.Operation != "" {
+		p.Row("operation", m.Operation)
+	}
 	p.Row("group", m.Group)
 	showPlace(p, "live place", m.Live)
 	if m.Away {
@@ -108,6 +116,15 @@ func showMachineStatus(p *output.Printer, m api.MachineStatus) {
 		p.Row("last drill", m.LastDrill+", "+output.Time(m.Drilled))
 	}
 	showNextCommand(p, m)
+	for _, problem := range otherProblems(m) {
+		p.Line("\n%s", problem.Text)
+		render.Advice(p, "", problem.Action)
+	}
+}
+
+// otherProblems returns the problems that are not the reason for the machine's state.
+func otherProblems(m api.MachineStatus) []api.RecoveryProblem {
+	return slices.DeleteFunc(slices.Clone(m.Recovery.Problems), func(p api.RecoveryProblem) bool { return strings.HasPrefix(m.Reason, p.Text) })
 }
 
 func showPlace(p *output.Printer, label string, place api.MachinePlace) {

@@ -184,8 +184,8 @@ func GroupDetails(p *output.Printer, g api.Group) {
 		p.Row("branch", output.Time(b.At), b.Path, b.Reason)
 	}
 	h := g.Health
-	if h.Reason == "" && g.Recovery.AtRisk() {
-		h = api.Health{State: api.HealthDegraded, Reason: g.Recovery.Reason, Action: g.Recovery.Action}
+	if h.Reason == "" {
+		h = g.Recovery.Health()
 	}
 	if h.Reason != "" {
 		p.Line("%s: %s", h.State, h.Reason)

@@ -234,7 +234,7 @@ func nextAction(s api.Status) string {
 		return ""
 	}
 	for _, a := range s.Alerts {
-		if a.Action != "" {
+		if a.Action != "" && !a.Clearing {
 			return a.Action
 		}
 	}

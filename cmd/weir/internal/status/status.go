@@ -72,6 +72,13 @@ func showStatus(p *output.Printer, s api.Status) {
 		}
 		p.Line("  %s", noticeText(n))
 	}
+	for _, g := range s.Groups {
+		for _, problem := range g.Recovery.Problems {
+			if problem.Severity == api.SeverityNotice { // neither the health nor an alert reports it
+				p.Line("  %s", problem.Text)
+			}
+		}
+	}
 	for _, r := range s.Failbacks {
 		p.Line("  failback of %s: %s", r.Title(), r.Text())
 		render.Advice(p, "  do: ", r.Action)

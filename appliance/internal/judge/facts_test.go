@@ -1,4 +1,4 @@
-package describe
+package judge
 
 import (
 	"bytes"
@@ -77,7 +77,8 @@ func TestRecoveryAtAProvider(t *testing.T) {
 			Contact: &rpc.Contact{Policy: &rpc.GroupPolicy{}}, Volumes: []*rpc.VolumeState{{Name: "web", Volume: testID(3)}, {Name: "swap", Volume: testID(4)}}}}
 		s.contact("heard", 0, 0)
 		c.change(s)
-		groups, _ := Groups(&rpc.StatusReply{Groups: []*rpc.GroupStatus{s.shop, {Group: testID(2), Name: "mail", GatewayName: "gw"}}}, s.disks, now)
+		facts := AllFromCluster(&rpc.StatusReply{Groups: []*rpc.GroupStatus{s.shop, {Group: testID(2), Name: "mail", GatewayName: "gw"}}}, s.disks, now)
+		groups := []api.Group{Group(facts[0])}
 		r := groups[0].Recovery
 		if r.State != c.state || r.Rule != c.rule || r.Loss.Text() != c.loss || r.StandbyText() != c.standby {
 			t.Errorf("%s: %s, rule %q, loses %q, standby %q; want %s, %q, %q, %q", name, r.State, r.Rule, r.Loss.Text(), r.StandbyText(), c.state, c.rule, c.loss, c.standby)
@@ -85,7 +86,7 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		if r.AtRisk() && (!strings.Contains(r.Reason, "shop") || !strings.Contains(r.Action, "\n  weir ")) {
 			t.Errorf("%s: the reason %q must name the group, and the advice %q must have a command", name, r.Reason, r.Action)
 		}
-		if standing := (api.Status{Groups: groups[:1]}).Glances()[0].Standing; r.AtRisk() && (standing == api.InStep || standing == api.MovedAway) {
+		if standing := (api.Status{Groups: groups}).Glances()[0].Standing; r.AtRisk() && (standing == api.InStep || standing == api.MovedAway) {
 			t.Errorf("%s: the group is listed as %q", name, standing)
 		}
 	}

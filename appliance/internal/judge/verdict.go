@@ -1,0 +1,156 @@
+package judge
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// Verdict is a machine's place, its operation and its problems, which Recovery.Problems lists with the most urgent one first.
+type Verdict struct {
+	api.MachineStatus
+	Unready string // why a plan that has the machine is not ready, or ""
+}
+
+// Machine judges the machine of a group. It does no I/O, and does not modify f.
+func Machine(f Facts) Verdict {
+	j := newJudgement(f)
+	j.checkCopies()
+	here := j.checkPlace()
+	j.checkOperation()
+	if here {
+		gaps := j.countDisks()
+		if j.checkReplication() {
+			j.checkPoints()
+			j.checkDisks(gaps)
+		}
+	}
+	j.checkRounds()
+	j.checkSuspect()
+	j.checkEvidence()
+	j.add(finding{effect: effect{recovery: api.RecoveryReady, state: api.MachineProtected}})
+	j.adviseReturn()
+	return j.out
+}
+
+// Group returns f.Group with its Recovery.
+func Group(f Facts) api.Group {
+	f.Group.Recovery = Machine(f).Recovery
+	return f.Group
+}
+
+// effect is what a finding means for each view. An empty field leaves that view to later findings.
+type effect struct {
+	severity string // of the problem; a finding without one is only a state
+	recovery string // a value of api.Recovery.State
+	state    api.MachineState
+}
+
+// finding is the result of one check.
+type finding struct {
+	effect
+	rule, text, action string
+	next, nextAt       string // by default, the first command of the action, at the group's gateway
+	stopsPlan          bool
+}
+
+// judgement builds a Verdict.
+type judgement struct {
+	Facts
+	record *rpc.MachineRecord
+	name   string // of the group, as this daemon's commands accept it
+	out    Verdict
+}
+
+func newJudgement(f Facts) *judgement {
+	g, m, head := f.Group, f.Cluster.GetMachine(), describe.Time(f.Cluster.GetHeadTime())
+	plan, drill := api.PlanOf(f.Plans, g.ID)
+	out := api.MachineStatus{Name: cmp.Or(m.GetName(), g.Name), Kind: m.GetKind(), Identity: m.GetIdentity(), Group: describe.GroupName(f.Cluster), GroupID: g.ID,
+		Home: describe.Home(m.GetHome()), Live: describe.LivePlace(m), Away: m.GetLive() != nil || g.Elsewhere != nil, Copies: describe.OtherCopies(m),
+		Every: float64(m.GetEveryMs()) / 1000, LastRound: head, Compared: describe.Time(m.GetCompared()),
+		Plan: plan, LastDrill: drill.LastDrill, Drilled: drill.Drilled, Operation: f.Operation.Name}
+	if out.Away && m.GetLive() == nil { // it left under an earlier release, and no node has a record of its disks
+		out.Live = api.MachinePlace{}
+	}
+	if describe.HasProtector(f.Cluster) {
+		out.Protector = m.GetProtector()
+	}
+	if g.Protection != nil {
+		out.Compared = g.Protection.Compared
+	}
+	if out.Protector != "" && g.LagSeconds > 0 {
+		out.LastRound = f.Now.Add(-time.Duration(g.LagSeconds * float64(time.Second)))
+	}
+	// A gateway knows the time of its newest point only if it has committed one since its start.
+	out.Recovery = api.Recovery{Time: cmp.Or(g.Committed.Time, head), Loss: describe.Loss(g), LagLimitSeconds: f.LagLimit.Seconds(),
+		StandbyRequired: f.Standby == api.StandbyRequired || f.Standby != api.StandbyNone && f.GatewayDisks}
+	j := &judgement{Facts: f, record: m, name: g.FullName(), out: Verdict{MachineStatus: out}}
+	if describe.Unreadable(f.Cluster) > 0 {
+		j.out.Recovery.Time, j.out.Recovery.Loss = describe.Time(f.Cluster.GetStuck().GetTime()), api.Loss{}
+	} else if j.lacksProtector() {
+		j.out.Recovery.Loss = api.Loss{}
+	}
+	return j
+}
+
+// add records a finding. Every problem is listed, and each state is that of the first finding that has one.
+func (j *judgement) add(f finding) {
+	out, r := &j.out, &j.out.Recovery
+	if f.severity != "" {
+		r.Problems = append(r.Problems, api.RecoveryProblem{Severity: f.severity, Rule: f.rule, Text: f.text, Action: f.action})
+	}
+	if r.State == "" && f.recovery != "" {
+		r.State, r.Rule, r.Reason, r.Action = f.recovery, f.rule, f.text, f.action
+	}
+	if out.State == "" && f.state != "" {
+		out.State, out.Reason = f.state, f.text
+		j.setNext(cmp.Or(f.next, firstCommand(f.action)), cmp.Or(f.nextAt, "gateway "+j.Cluster.GetGatewayName()))
+	}
+	if f.stopsPlan {
+		out.Unready = cmp.Or(out.Unready, f.text)
+	}
+}
+
+func (j *judgement) report(e effect, rule, text, action string) {
+	j.add(finding{effect: e, rule: rule, text: text, action: action})
+}
+
+func (j *judgement) setNext(command, at string) {
+	if j.out.Next, j.out.NextAt = command, at; command == "" {
+		j.out.NextAt = ""
+	}
+}
+
+// adviseReturn sets the reason and the next command of a machine that is at the standby site, or on its way home.
+func (j *judgement) adviseReturn() {
+	switch out, op := &j.out, j.Operation; {
+	case out.State == api.MachineTwoCopies:
+	case op.Next != "":
+		out.Reason, out.Next, out.NextAt = op.Text, op.Next, op.NextAt
+	case out.State == api.MachineMoved:
+		out.Reason = out.Recovery.Reason
+		j.setNext(firstCommand(out.Recovery.Action), out.Live.Where())
+	case out.State == api.MachineFailedOver:
+		out.Reason = cmp.Or(out.Recovery.Reason, "it is protected at the standby site")
+		j.setNext(firstCommand(out.Recovery.Action), "a gateway that can reach its disks")
+		if out.Kind == api.SourceVM {
+			j.setNext(j.recoveryCommand("failback"), out.Live.Where())
+		} else if out.Kind == "" { // it may be a protected machine whose gateway was lost before the upgrade
+			out.Reason += "; " + api.ProtectorAdvice
+		}
+	}
+}
+
+// recoveryCommand returns the failover or failback of the machine's plan, or of the machine if it is in none.
+func (j *judgement) recoveryCommand(verb string) string {
+	if j.out.Plan != "" {
+		return shell.Join("weir", verb, "--plan", j.out.Plan)
+	}
+	return shell.Join("weir", verb, j.out.Name)
+}
+
+func (j *judgement) detailsCommand() string { return "weir protect show " + shell.Word(j.Group.Name) }
