@@ -86,15 +86,7 @@ func pathOf(l *libvirt.Libvirt, source *libvirtxml.DomainDiskSource) (string, er
 	case source.Volume == nil:
 		return "", nil
 	}
-	pool, err := l.StoragePoolLookupByName(source.Volume.Pool)
-	if err != nil {
-		return "", err
-	}
-	volume, err := l.StorageVolLookupByName(pool, source.Volume.Volume)
-	if err != nil {
-		return "", err
-	}
-	return l.StorageVolGetPath(volume)
+	return virt.VolumePath(l, source.Volume.Pool, source.Volume.Volume)
 }
 
 // mayWrite asks the kernel instead of opening the file, because udev scans a block device again when a writer closes it.

@@ -26,13 +26,8 @@ import (
 
 // qemuAccount asks libvirt for the account under which it runs QEMU.
 func qemuAccount(ctx context.Context) (a service.Account, err error) {
-	conn, err := virt.Connect(ctx, virt.SystemURI)
-	if err != nil {
-		return a, err
-	}
-	defer conn.Disconnect()
 	var caps libvirtxml.Caps
-	err = conn.Do(ctx, func(l *libvirt.Libvirt) error {
+	err = virt.Call(ctx, virt.SystemURI, func(l *libvirt.Libvirt) error {
 		text, err := l.ConnectGetCapabilities()
 		return cmp.Or(err, caps.Unmarshal(text))
 	})

@@ -39,6 +39,16 @@ func Connect(ctx context.Context, uri string) (*Conn, error) {
 	return c, nil
 }
 
+// Call runs calls as [Conn.Do] does, on a new connection that it closes afterwards.
+func Call(ctx context.Context, uri string, calls func(*libvirt.Libvirt) error) error {
+	conn, err := Connect(ctx, uri)
+	if err != nil {
+		return err
+	}
+	defer conn.Disconnect()
+	return conn.Do(ctx, calls)
+}
+
 // Do runs calls, which uses the client. If ctx ends first, or two minutes pass and ctx has no deadline, Do closes the
 // connection and returns the context's error. The daemon may still complete the interrupted call.
 func (c *Conn) Do(ctx context.Context, calls func(*libvirt.Libvirt) error) error {

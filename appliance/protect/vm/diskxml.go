@@ -2,48 +2,18 @@ package vm
 
 import (
 	"cmp"
-	"encoding/xml"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt"
 )
 
-// domainXML is the part of a domain's XML that locates its disks. Package libvirtxml would drop the elements that it does not know,
-// and any of those may change what the guest sees of an image.
-type domainXML struct {
-	NVRAM element   `xml:"os>nvram"`
-	Disks []element `xml:"devices>disk"`
-}
-
-// element is an XML element with all its content. The zero value stands for a missing one.
-type element struct {
-	XMLName  xml.Name
-	Attrs    []xml.Attr `xml:",any,attr"`
-	Children []element  `xml:",any"`
-	Text     string     `xml:",chardata"`
-}
-
-func (e element) exists() bool { return e.XMLName.Local != "" }
-
-func (e element) attr(name string) string {
-	if i := slices.IndexFunc(e.Attrs, func(a xml.Attr) bool { return a.Name.Local == name }); i >= 0 {
-		return e.Attrs[i].Value
-	}
-	return ""
-}
-
-func (e element) child(name string) element {
-	if i := slices.IndexFunc(e.Children, func(c element) bool { return c.XMLName.Local == name }); i >= 0 {
-		return e.Children[i]
-	}
-	return element{}
-}
-
 // understood lists, for each element that describes storage, the attributes and children that Weir either follows or knows to have no
-// effect on the content. See "Hard drives, floppy disks, CDROMs" in libvirt's formatdomain.rst.
+// effect on the content. See "Hard drives, floppy disks, CDROMs" in libvirt's formatdomain.rst. Any other one may change what the guest
+// sees of an image.
 var understood = map[string]struct{ attrs, children string }{
 	"disk": {"type device model snapshot",
 		"driver source backingStore target alias address boot acpi serial wwn vendor product geometry blockio iotune throttlefilters readonly"},
@@ -56,55 +26,55 @@ var understood = map[string]struct{ attrs, children string }{
 }
 
 // opaque returns why only QEMU can read the storage that e describes, or "".
-func (e element) opaque() string {
-	known, describesStorage := understood[e.XMLName.Local]
+func opaque(e *virt.Node) string {
+	known, describesStorage := understood[e.Name]
 	if !describesStorage {
 		return ""
 	}
 	for _, a := range e.Attrs {
-		if !slices.Contains(strings.Fields(known.attrs), a.Name.Local) {
-			return fmt.Sprintf("its definition has <%s %s=%q>", e.XMLName.Local, a.Name.Local, a.Value)
+		if !slices.Contains(strings.Fields(known.attrs), a.Name) {
+			return fmt.Sprintf("its definition has <%s %s=%q>", e.Name, a.Name, a.Value)
 		}
 	}
-	for _, c := range e.Children {
-		if !slices.Contains(strings.Fields(known.children), c.XMLName.Local) {
-			return fmt.Sprintf("its definition has <%s>", c.XMLName.Local)
+	for _, c := range e.Elements() {
+		if !slices.Contains(strings.Fields(known.children), c.Name) {
+			return fmt.Sprintf("its definition has <%s>", c.Name)
 		}
-		if why := c.opaque(); why != "" {
+		if why := opaque(c); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-// path returns the file or block device of e's source, or "".
-func (e element) path() string {
-	return cmp.Or(e.child("source").attr("file"), e.child("source").attr("dev"))
+// sourcePath returns the file or block device of e's source, or "".
+func sourcePath(e *virt.Node) string {
+	return cmp.Or(e.Find("source").Attr("file"), e.Find("source").Attr("dev"))
 }
 
 // diskOf returns what the element <disk> says about a disk.
-func diskOf(x element) disk {
-	blockSize, _ := strconv.Atoi(x.child("blockio").attr("logical_block_size")) // libvirt has validated it
+func diskOf(x *virt.Node) disk {
+	blockSize, _ := strconv.Atoi(x.Find("blockio").Attr("logical_block_size")) // libvirt has validated it
 	d := disk{
-		SourceDisk: api.SourceDisk{Name: x.child("target").attr("dev"), BlockSize: cmp.Or(blockSize, 512)},
-		Image:      x.path(), Format: cmp.Or(x.child("driver").attr("type"), "raw"), Opaque: x.opaque(),
+		SourceDisk: api.SourceDisk{Name: x.Find("target").Attr("dev"), BlockSize: cmp.Or(blockSize, 512)},
+		Image:      sourcePath(x), Format: cmp.Or(x.Find("driver").Attr("type"), "raw"), Opaque: opaque(x),
 	}
-	for b := x.child("backingStore"); b.exists(); b = b.child("backingStore") {
-		d.Backing = append(d.Backing, layer{b.path(), b.child("format").attr("type")})
+	for b := x.Find("backingStore"); b != nil; b = b.Find("backingStore") {
+		d.Backing = append(d.Backing, layer{sourcePath(b), b.Find("format").Attr("type")})
 	}
 	return d
 }
 
 // unprotectable returns why the element <disk> cannot be copied at all, or "".
-func unprotectable(x element) string {
+func unprotectable(x *virt.Node) string {
 	switch {
-	case x.attr("device") == "lun":
+	case x.Attr("device") == "lun":
 		return passedThrough
-	case x.attr("type") == "vhostuser" || x.attr("type") == "vhostvdpa":
+	case x.Attr("type") == "vhostuser" || x.Attr("type") == "vhostvdpa":
 		return "its I/O bypasses QEMU"
-	case x.child("shareable").exists():
+	case x.Find("shareable") != nil:
 		return "other VMs may write to it"
-	case x.child("transient").exists():
+	case x.Find("transient") != nil:
 		return "it is transient"
 	}
 	return ""

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"encoding/xml"
 	"errors"
 	"slices"
 
@@ -38,13 +37,8 @@ type Presence struct {
 
 // Presences returns the VMs of a libvirt daemon by UUID. It makes one call, which waits for no VM.
 func Presences(ctx context.Context, uri string) (map[string]Presence, error) {
-	conn, err := virt.Connect(ctx, uri)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Disconnect()
 	var records []libvirt.DomainStatsRecord
-	err = conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
+	err := virt.Call(ctx, uri, func(l *libvirt.Libvirt) (err error) {
 		records, err = l.ConnectGetAllDomainStats(nil, uint32(libvirt.DomainStatsState), 0)
 		return err
 	})
@@ -127,15 +121,14 @@ func (v *libvirtVM) look(ctx context.Context, d *Details) error {
 	return v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		state, reason, noState := l.DomainGetState(v.domain, 0)
 		autostart, noFlag := l.DomainGetAutostart(v.domain)
-		text, noText := l.DomainGetXMLDesc(v.domain, 0)
-		var domain domainXML
-		if err := cmp.Or(noState, noFlag, noText, xml.Unmarshal([]byte(text), &domain)); err != nil {
+		domain, noDefinition := v.liveDefinition(l)
+		if err := cmp.Or(noState, noFlag, noDefinition); err != nil {
 			return err
 		}
 		d.State, d.Autostart = runState(libvirt.DomainState(state), reason), autostart != 0
-		for _, x := range domain.Disks {
-			if own := diskOf(x); x.attr("device") == "disk" && !slices.Contains(v.config.Exclude, own.Name) {
-				d.Disks = append(d.Disks, Location{own.Name, own.Format, cmp.Or(own.Image, x.child("source").attr("name"))})
+		for _, x := range domain.All("devices", "disk") {
+			if own := diskOf(x); x.Attr("device") == "disk" && !slices.Contains(v.config.Exclude, own.Name) {
+				d.Disks = append(d.Disks, Location{own.Name, own.Format, cmp.Or(own.Image, x.Find("source").Attr("name"))})
 			}
 		}
 		return nil

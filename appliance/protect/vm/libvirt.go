@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,12 +24,7 @@ type Domain struct {
 
 // Domains lists the VMs of a libvirt daemon by name, whether they run or not.
 func Domains(ctx context.Context, uri string) (list []Domain, err error) {
-	conn, err := virt.Connect(ctx, uri)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Disconnect()
-	err = conn.Do(ctx, func(l *libvirt.Libvirt) error {
+	err = virt.Call(ctx, uri, func(l *libvirt.Libvirt) error {
 		domains, _, err := l.ConnectListAllDomains(1, 0)
 		for _, d := range domains {
 			list = append(list, Domain{Name: d.Name, UUID: hex.EncodeToString(d.UUID[:])})
@@ -49,9 +43,9 @@ type libvirtVM struct {
 }
 
 func connectLibvirt(ctx context.Context, c Config) (hypervisor, error) {
-	id, err := hex.DecodeString(c.UUID)
-	if err != nil || len(id) != len(libvirt.UUID{}) {
-		return nil, fmt.Errorf("%q is not the UUID of a domain", c.UUID)
+	id, err := virt.ParseUUID(c.UUID)
+	if err != nil {
+		return nil, err
 	}
 	conn, err := virt.Connect(ctx, c.Libvirt)
 	if err != nil {
@@ -59,7 +53,7 @@ func connectLibvirt(ctx context.Context, c Config) (hypervisor, error) {
 	}
 	v := &libvirtVM{config: c, conn: conn}
 	err = conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
-		v.domain, err = l.DomainLookupByUUID(libvirt.UUID(id))
+		v.domain, err = l.DomainLookupByUUID(id)
 		return err
 	})
 	if virt.HasCode(err, libvirt.ErrNoDomain) {
@@ -85,7 +79,7 @@ func (v *libvirtVM) running(ctx context.Context) (bool, error) {
 
 func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 	inv := inventory{Identity: v.config.UUID}
-	var live string
+	var domain *virt.Node
 	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
 		state, reason, err := l.DomainGetState(v.domain, 0)
 		if err != nil {
@@ -102,7 +96,7 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 				inv.Ending = endedHere
 			}
 		}
-		if live, err = l.DomainGetXMLDesc(v.domain, 0); err != nil {
+		if domain, err = v.liveDefinition(l); err != nil {
 			return err
 		}
 		// This form has the processor as it is configured, rather than as it was resolved for this host.
@@ -112,10 +106,6 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 	if errors.Is(err, errMigrated) || errors.Is(err, errBusy) {
 		return inv, err
 	} else if err != nil {
-		return inv, fmt.Errorf("reading the VM's definition from libvirt: %w", err)
-	}
-	var domain domainXML
-	if err := xml.Unmarshal([]byte(live), &domain); err != nil {
 		return inv, fmt.Errorf("reading the VM's definition from libvirt: %w", err)
 	}
 	var devices []blockDevice
@@ -128,9 +118,9 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 		}
 	}
 	inv.Devices = len(devices)
-	for _, x := range domain.Disks {
+	for _, x := range domain.All("devices", "disk") {
 		d := diskOf(x)
-		if x.attr("device") == "cdrom" || x.attr("device") == "floppy" || slices.Contains(v.config.Exclude, d.Name) {
+		if x.Attr("device") == "cdrom" || x.Attr("device") == "floppy" || slices.Contains(v.config.Exclude, d.Name) {
 			continue
 		}
 		if why := unprotectable(x); why != "" {
@@ -138,41 +128,48 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 			continue
 		}
 		if inv.Running {
-			i := slices.IndexFunc(devices, func(b blockDevice) bool { return b.Node != nil && b.belongsTo(x.child("alias").attr("name")) })
+			i := slices.IndexFunc(devices, func(b blockDevice) bool { return b.Node != nil && b.belongsTo(x.Find("alias").Attr("name")) })
 			if i < 0 {
 				return inv, fmt.Errorf("libvirt lists disk %s, but QEMU does not", d.Name)
 			}
 			devices[i].fill(&d)
-		} else if x.attr("type") == "volume" {
-			if d.Image, err = v.volumePath(ctx, x.child("source")); err != nil {
+		} else if x.Attr("type") == "volume" {
+			if d.Image, err = v.volumePath(ctx, x.Find("source")); err != nil {
 				d.Opaque = err.Error()
 			}
 		}
 		inv.Disks = append(inv.Disks, d)
 	}
-	if path := cmp.Or(domain.NVRAM.path(), strings.TrimSpace(domain.NVRAM.Text)); !inv.Running && (path != "" || len(domain.NVRAM.Children) > 0) {
-		inv.NVRAM = &disk{Image: path, Format: cmp.Or(domain.NVRAM.attr("format"), "raw"), Opaque: domain.NVRAM.opaque()}
+	nvram := domain.Find("os", "nvram")
+	if path := cmp.Or(sourcePath(nvram), strings.TrimSpace(nvram.Content())); !inv.Running && nvram != nil && (path != "" || len(nvram.Elements()) > 0) {
+		inv.NVRAM = &disk{Image: path, Format: cmp.Or(nvram.Attr("format"), "raw"), Opaque: opaque(nvram)}
 	} else {
 		inv.NVRAM = nvramOf(devices)
 	}
 	return inv, nil
 }
 
+func (v *libvirtVM) liveDefinition(l *libvirt.Libvirt) (*virt.Node, error) {
+	text, err := l.DomainGetXMLDesc(v.domain, 0)
+	if err != nil {
+		return nil, err
+	}
+	return virt.ParseXML(text)
+}
+
 // checkSameDisks returns errChanged unless the VM still has the disks of before. A monitor command waits for a hot-plug to end, but
 // reading the definition does not, so a definition that was read first may lack a disk that QEMU has already listed.
-func (v *libvirtVM) checkSameDisks(ctx context.Context, before domainXML) error {
-	var now domainXML
-	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
-		live, err := l.DomainGetXMLDesc(v.domain, 0)
-		if err != nil {
-			return err
-		}
-		return xml.Unmarshal([]byte(live), &now)
+func (v *libvirtVM) checkSameDisks(ctx context.Context, before *virt.Node) error {
+	var now *virt.Node
+	err := v.conn.Do(ctx, func(l *libvirt.Libvirt) (err error) {
+		now, err = v.liveDefinition(l)
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("reading the VM's definition from libvirt: %w", err)
 	}
-	if !slices.EqualFunc(before.Disks, now.Disks, func(a, b element) bool { return diskOf(a).Name == diskOf(b).Name }) {
+	sameName := func(a, b *virt.Node) bool { return diskOf(a).Name == diskOf(b).Name }
+	if !slices.EqualFunc(before.All("devices", "disk"), now.All("devices", "disk"), sameName) {
 		return errChanged
 	}
 	return nil
@@ -203,16 +200,9 @@ func (inv *inventory) setState(state libvirt.DomainState, reason int32) error {
 }
 
 // volumePath returns the path of a volume in a storage pool, which must be active.
-func (v *libvirtVM) volumePath(ctx context.Context, source element) (path string, err error) {
+func (v *libvirtVM) volumePath(ctx context.Context, source *virt.Node) (path string, err error) {
 	err = v.conn.Do(ctx, func(l *libvirt.Libvirt) error {
-		pool, err := l.StoragePoolLookupByName(source.attr("pool"))
-		if err != nil {
-			return err
-		}
-		volume, err := l.StorageVolLookupByName(pool, source.attr("volume"))
-		if err == nil {
-			path, err = l.StorageVolGetPath(volume)
-		}
+		path, err = virt.VolumePath(l, source.Attr("pool"), source.Attr("volume"))
 		return err
 	})
 	return path, err

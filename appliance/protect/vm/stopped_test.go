@@ -1,7 +1,6 @@
 package vm
 
 import (
-	"encoding/xml"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
@@ -32,9 +32,9 @@ func TestOnlyUnderstoodDisksAreReadOffline(t *testing.T) {
 		"<source file='TOP' fdgroup='g'/>":                   "fdgroup",
 		"<source protocol='rbd' name='a'/>":                  "protocol",
 	} {
-		var x element
 		text := strings.NewReplacer("TOP", v.Images[0], "BASE", v.Images[1]).Replace(content)
-		if err := xml.Unmarshal([]byte("<disk type='file'><driver name='qemu' type='qcow2'/>"+text+"</disk>"), &x); err != nil {
+		x, err := virt.ParseXML("<disk type='file'><driver name='qemu' type='qcow2'/>" + text + "</disk>")
+		if err != nil {
 			t.Fatal(err)
 		}
 		d := diskOf(x)

@@ -3,11 +3,11 @@ package vm
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -29,17 +29,13 @@ type Storage struct {
 	backing []layer
 }
 
-// ParseStorage reads an element <disk> or <nvram>.
-func ParseStorage(text string) (Storage, error) {
-	var x element
-	if err := xml.Unmarshal([]byte(text), &x); err != nil {
-		return Storage{}, err
-	}
+// StorageOf reads an element <disk> or <nvram>.
+func StorageOf(x *virt.Node) Storage {
 	d := diskOf(x)
-	if x.XMLName.Local == "nvram" {
-		d.Name, d.Image, d.Format = nvramName, cmp.Or(d.Image, strings.TrimSpace(x.Text)), cmp.Or(x.attr("format"), "raw")
+	if x.Name == "nvram" {
+		d.Name, d.Image, d.Format = nvramName, cmp.Or(d.Image, strings.TrimSpace(x.Content())), cmp.Or(x.Attr("format"), "raw")
 	}
-	return Storage{Name: d.Name, Path: d.Image, Format: d.Format, BlockSize: d.BlockSize, Unprotectable: unprotectable(x), Opaque: d.Opaque, backing: d.Backing}, nil
+	return Storage{Name: d.Name, Path: d.Image, Format: d.Format, BlockSize: d.BlockSize, Unprotectable: unprotectable(x), Opaque: d.Opaque, backing: d.Backing}
 }
 
 // Chain describes the files of a Storage.

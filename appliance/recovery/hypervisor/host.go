@@ -2,7 +2,6 @@ package hypervisor
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"net"
 	"slices"
@@ -113,8 +112,8 @@ func driverOf(name string) string {
 func (h *Hypervisor) Conflict(ctx context.Context, name, uuid string) (existing string, err error) {
 	err = h.do(ctx, func(l *libvirt.Libvirt) error {
 		found, err := l.DomainLookupByName(name)
-		if id, _ := hex.DecodeString(strings.ReplaceAll(uuid, "-", "")); virt.HasCode(err, libvirt.ErrNoDomain) && len(id) == libvirt.UUIDBuflen {
-			found, err = l.DomainLookupByUUID(libvirt.UUID(id))
+		if id, invalid := virt.ParseUUID(strings.ReplaceAll(uuid, "-", "")); virt.HasCode(err, libvirt.ErrNoDomain) && invalid == nil {
+			found, err = l.DomainLookupByUUID(id)
 		}
 		if virt.HasCode(err, libvirt.ErrNoDomain) {
 			return nil

@@ -2,7 +2,6 @@ package vmrestore
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -42,17 +41,17 @@ type domain struct {
 	handle  libvirt.Domain
 	state   libvirt.DomainState
 	reason  int32
-	text    string  // the persistent definition; empty if the domain does not exist
-	root    *node   // the same without the guard
-	guarded []*node // the disks that have the guard
+	text    string       // the persistent definition; empty if the domain does not exist
+	root    *virt.Node   // the same without the guard
+	guarded []*virt.Node // the disks that have the guard
 }
 
 func readDomain(l *libvirt.Libvirt, uuid string) (domain, error) {
-	id, err := hex.DecodeString(uuid)
-	if err != nil || len(id) != libvirt.UUIDBuflen {
-		return domain{}, fmt.Errorf("%w: %q is not the UUID of a domain", api.ErrInvalid, uuid)
+	id, err := virt.ParseUUID(uuid)
+	if err != nil {
+		return domain{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
-	handle, err := l.DomainLookupByUUID(libvirt.UUID(id))
+	handle, err := l.DomainLookupByUUID(id)
 	if virt.HasCode(err, libvirt.ErrNoDomain) {
 		return domain{state: libvirt.DomainShutoff}, nil
 	} else if err != nil {
@@ -71,9 +70,9 @@ func readDefinition(l *libvirt.Libvirt, handle libvirt.Domain, flags libvirt.Dom
 	d.handle = handle
 	d.text, err = l.DomainGetXMLDesc(handle, flags)
 	if err == nil {
-		d.root, err = parseXML(d.text)
+		d.root, err = virt.ParseXML(d.text)
 	}
-	for _, x := range d.root.all("devices", "disk") {
+	for _, x := range d.root.All("devices", "disk") {
 		if setGuard(x, "") {
 			d.guarded = append(d.guarded, x)
 		}
@@ -84,43 +83,33 @@ func readDefinition(l *libvirt.Libvirt, handle libvirt.Domain, flags libvirt.Dom
 func (d domain) running() bool { return d.state != libvirt.DomainShutoff }
 
 // storageElements returns the drives, followed by the UEFI variables.
-func (d domain) storageElements() []*node {
-	return append(d.root.all("devices", "disk"), d.root.all("os", "nvram")...)
+func (d domain) storageElements() []*virt.Node {
+	return append(d.root.All("devices", "disk"), d.root.All("os", "nvram")...)
 }
 
-func isRemovable(x *node) bool { return x.attr("device") == "cdrom" || x.attr("device") == "floppy" }
+func isRemovable(x *virt.Node) bool {
+	return x.Attr("device") == "cdrom" || x.Attr("device") == "floppy"
+}
 
 // storageOf describes one of the storageElements.
-func storageOf(l *libvirt.Libvirt, x *node) vm.Storage {
-	s, err := vm.ParseStorage(x.String())
-	if err == nil && x.attr("type") == "volume" {
-		s.Path, err = volumePath(l, x.find("source"))
-	}
-	if err != nil {
-		s.Opaque = err.Error()
+func storageOf(l *libvirt.Libvirt, x *virt.Node) vm.Storage {
+	s := vm.StorageOf(x)
+	if source := x.Find("source"); x.Attr("type") == "volume" {
+		var err error
+		if s.Path, err = virt.VolumePath(l, source.Attr("pool"), source.Attr("volume")); err != nil {
+			s.Opaque = err.Error()
+		}
 	}
 	return s
 }
 
-func volumePath(l *libvirt.Libvirt, source *node) (string, error) {
-	pool, err := l.StoragePoolLookupByName(source.attr("pool"))
-	if err != nil {
-		return "", err
-	}
-	volume, err := l.StorageVolLookupByName(pool, source.attr("volume"))
-	if err != nil {
-		return "", err
-	}
-	return l.StorageVolGetPath(volume)
-}
-
 // setGuard replaces the guard of a disk with suffix, and reports whether it had one.
-func setGuard(disk *node, suffix string) (had bool) {
-	for _, source := range disk.all("source") {
-		for i, a := range source.attrs {
-			if slices.Contains([]string{"file", "dev", "volume"}, a.name) {
-				plain, found := strings.CutSuffix(a.value, vm.GuardSuffix)
-				source.attrs[i].value, had = plain+suffix, had || found
+func setGuard(disk *virt.Node, suffix string) (had bool) {
+	for _, source := range disk.All("source") {
+		for i, a := range source.Attrs {
+			if slices.Contains([]string{"file", "dev", "volume"}, a.Name) {
+				plain, found := strings.CutSuffix(a.Value, vm.GuardSuffix)
+				source.Attrs[i].Value, had = plain+suffix, had || found
 			}
 		}
 	}

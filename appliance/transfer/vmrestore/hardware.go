@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
@@ -31,11 +32,11 @@ func (j *job) newDomain(l *libvirt.Libvirt) error {
 		return err
 	}
 	if !strings.Contains(capabilities, "<domain>kvm</domain>") {
-		root.set("type", "qemu")
-		root.find("cpu").set("mode", "maximum")
+		root.Set("type", "qemu")
+		root.Find("cpu").Set("mode", "maximum")
 	}
-	root.ensure("uuid").children = []*node{{text: j.target.UUID}}
-	for i, x := range root.all("devices", "interface") {
+	root.Ensure("uuid").Children = []*virt.Node{{Text: j.target.UUID}}
+	for i, x := range root.All("devices", "interface") {
 		j.connect(l, x, j.point.Definition.NICs[i])
 	}
 	j.domain.root, j.target.Exclude, j.Notes = root, nil, append(j.Notes, j.point.Definition.Warnings...)
@@ -43,7 +44,7 @@ func (j *job) newDomain(l *libvirt.Libvirt) error {
 }
 
 // generate returns the hardware of the point, with a new image for each disk. Its interfaces still need connect.
-func (j *job) generate(l *libvirt.Libvirt) (*node, error) {
+func (j *job) generate(l *libvirt.Libvirt) (*virt.Node, error) {
 	if j.point.Definition.CPUs == 0 {
 		return nil, api.Advise(fmt.Errorf("%w: the recovery point does not describe the hardware of VM %s", api.ErrConflict, j.Domain),
 			"choose another point, or write its disks to images with: weir snapshot export VOLUME@POINT FILE")
@@ -71,33 +72,33 @@ func (j *job) generate(l *libvirt.Libvirt) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, err := parseXML(text)
-	for i, x := range root.all("devices", "disk") {
-		x.find("driver").set("type", "qcow2")
-		x.find("target").set("dev", names[m.Definition.Disks[i].Volume]) // rounds find a disk's volume by this name
+	root, err := virt.ParseXML(text)
+	for i, x := range root.All("devices", "disk") {
+		x.Find("driver").Set("type", "qcow2")
+		x.Find("target").Set("dev", names[m.Definition.Disks[i].Volume]) // rounds find a disk's volume by this name
 	}
 	return root, err
 }
 
 // connect connects an interface to the network that it had, if this host has one of that name.
-func (j *job) connect(l *libvirt.Libvirt, x *node, nic api.MachineNIC) {
-	source, unplugged := x.find("source"), j.target.CopyOf != ""
+func (j *job) connect(l *libvirt.Libvirt, x *virt.Node, nic api.MachineNIC) {
+	source, unplugged := x.Find("source"), j.target.CopyOf != ""
 	if _, err := l.NetworkLookupByName(nic.Network); err == nil {
-		source.set("network", nic.Network)
+		source.Set("network", nic.Network)
 		if nic.PortGroup != "" {
-			source.set("portgroup", nic.PortGroup)
+			source.Set("portgroup", nic.PortGroup)
 		}
 	} else if isBridge(nic.Network) {
-		x.set("type", "bridge")
-		source.attrs = []attribute{{"bridge", nic.Network}}
+		x.Set("type", "bridge")
+		source.Attrs = []virt.Attribute{{Name: "bridge", Value: nic.Network}}
 	} else {
-		x.set("type", "user")
-		x.remove(source)
+		x.Set("type", "user")
+		x.Remove(source)
 		unplugged = true
 		j.note("interface %s is not connected, because this host has no network or bridge %q; connect it with virsh edit", nic.MAC, nic.Network)
 	}
 	if unplugged {
-		x.ensure("link").set("state", "down")
+		x.Ensure("link").Set("state", "down")
 	}
 }
 
@@ -118,15 +119,15 @@ func (j *job) directory(l *libvirt.Libvirt) (string, error) {
 	if j.Missing && j.target.CopyOf != "" {
 		model, _ = readDomain(l, j.target.CopyOf) // the original may be gone
 	}
-	for _, x := range slices.DeleteFunc(model.root.all("devices", "disk"), isRemovable) {
+	for _, x := range slices.DeleteFunc(model.root.All("devices", "disk"), isRemovable) {
 		if path := storageOf(l, x).Path; filepath.IsAbs(path) && !isDevice(path) {
 			return filepath.Dir(path), nil
 		}
 	}
 	if pool, err := l.StoragePoolLookupByName("default"); err == nil {
 		text, _ := l.StoragePoolGetXMLDesc(pool, 0) // without a description, the pool is not used
-		if x, _ := parseXML(text); slices.Contains([]string{"dir", "fs", "netfs"}, x.attr("type")) {
-			return x.find("target", "path").content(), nil
+		if x, _ := virt.ParseXML(text); slices.Contains([]string{"dir", "fs", "netfs"}, x.Attr("type")) {
+			return x.Find("target", "path").Content(), nil
 		}
 	}
 	return "", api.Advise(fmt.Errorf("%w: VM %s needs a new image, and libvirt has no default directory for images", api.ErrInvalid, j.Domain), "name one with --dir")
@@ -150,13 +151,14 @@ const (
 )
 
 // detach removes a disk that the point lacks. If it stayed, its newer LVM or RAID metadata could override that of the restored disks.
-func (j *job) detach(ctx context.Context, x *node, s vm.Storage) {
-	j.domain.root.find("devices").remove(x)
+func (j *job) detach(ctx context.Context, x *virt.Node, s vm.Storage) {
+	j.domain.root.Find("devices").Remove(x)
 	j.Disks = append(j.Disks, api.RestoredDisk{Name: s.Name, Action: api.RestoreDetach, Image: s.Path, Format: s.Format})
 	if !j.Running {
-		list := j.domain.root.ensure("metadata").ensure(detachedList)
-		list.set("xmlns:weirrestore", detachedNamespace)
-		list.add(&node{name: detachedImage, attrs: []attribute{{"stamp", optionalStamp(ctx, s)}}, children: []*node{{text: x.String()}}})
+		list := j.domain.root.Ensure("metadata").Ensure(detachedList)
+		list.Set("xmlns:weirrestore", detachedNamespace)
+		stamp := virt.Attribute{Name: "stamp", Value: optionalStamp(ctx, s)}
+		list.Add(&virt.Node{Name: detachedImage, Attrs: []virt.Attribute{stamp}, Children: []*virt.Node{{Text: x.String()}}})
 	}
 }
 
@@ -169,27 +171,27 @@ func optionalStamp(ctx context.Context, s vm.Storage) (stamp string) {
 }
 
 // takeDetached removes the disks of a name from the list of detached ones. It returns the latest that was not written since, or nil.
-func (j *job) takeDetached(ctx context.Context, l *libvirt.Libvirt, name string) (found *node) {
-	list := j.domain.root.find("metadata", detachedList)
-	for _, entry := range list.all(detachedImage) {
-		if x, _ := parseXML(entry.content()); x.find("target").attr("dev") == name {
-			list.remove(entry)
-			if stamp := optionalStamp(ctx, storageOf(l, x)); stamp != "" && stamp == entry.attr("stamp") {
+func (j *job) takeDetached(ctx context.Context, l *libvirt.Libvirt, name string) (found *virt.Node) {
+	list := j.domain.root.Find("metadata", detachedList)
+	for _, entry := range list.All(detachedImage) {
+		if x, _ := virt.ParseXML(entry.Content()); x.Find("target").Attr("dev") == name {
+			list.Remove(entry)
+			if stamp := optionalStamp(ctx, storageOf(l, x)); stamp != "" && stamp == entry.Attr("stamp") {
 				found = x
 			}
 		}
 	}
-	if list != nil && list.find(detachedImage) == nil {
-		j.domain.root.find("metadata").remove(list)
+	if list != nil && list.Find(detachedImage) == nil {
+		j.domain.root.Find("metadata").Remove(list)
 	}
 	return found
 }
 
 // attach adds a disk that the domain lacks.
 func (j *job) attach(ctx context.Context, l *libvirt.Libvirt, d Disk) error {
-	named := func(x *node) bool { return x.find("target").attr("dev") == d.Name }
-	devices := j.domain.root.find("devices")
-	if slices.ContainsFunc(devices.all("disk"), named) {
+	named := func(x *virt.Node) bool { return x.Find("target").Attr("dev") == d.Name }
+	devices := j.domain.root.Find("devices")
+	if slices.ContainsFunc(devices.All("disk"), named) {
 		return api.Advise(j.refuse(vm.Storage{Name: d.Name}, fmt.Errorf("a removable drive now has the name %s", d.Name)), "remove or rename that drive, and try again")
 	}
 	x := j.takeDetached(ctx, l, d.Name)
@@ -198,7 +200,7 @@ func (j *job) attach(ctx context.Context, l *libvirt.Libvirt, d Disk) error {
 		if err != nil {
 			return err
 		}
-		disks := root.all("devices", "disk")
+		disks := root.All("devices", "disk")
 		i := slices.IndexFunc(disks, named)
 		if i < 0 {
 			return j.refuse(vm.Storage{Name: d.Name}, fmt.Errorf("a machine has at most %d disks", machinedef.DisksMax))
@@ -206,14 +208,14 @@ func (j *job) attach(ctx context.Context, l *libvirt.Libvirt, d Disk) error {
 		x = disks[i]
 	}
 	for _, name := range []string{"address", "boot"} { // another device may have taken its place
-		own := x.find(name)
-		taken := func(other *node) bool {
-			return other.find(name) != nil && slices.Equal(other.find(name).attrs, own.attrs)
+		own := x.Find(name)
+		taken := func(other *virt.Node) bool {
+			return other.Find(name) != nil && slices.Equal(other.Find(name).Attrs, own.Attrs)
 		}
-		if own != nil && (slices.ContainsFunc(devices.children, taken) || j.domain.root.find("os", name) != nil) {
-			x.remove(own)
+		if own != nil && (slices.ContainsFunc(devices.Children, taken) || j.domain.root.Find("os", name) != nil) {
+			x.Remove(own)
 		}
 	}
-	devices.add(x)
+	devices.Add(x)
 	return j.add(ctx, &disk{Disk: d, element: x, storage: storageOf(l, x), action: api.RestoreAttach})
 }

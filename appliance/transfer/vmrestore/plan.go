@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/target/ranges"
@@ -43,7 +44,7 @@ type job struct {
 // disk is a disk of the point and its image.
 type disk struct {
 	Disk
-	element *node
+	element *virt.Node
 	storage vm.Storage
 	action  api.RestoreAction
 	chain   vm.Chain
@@ -64,7 +65,7 @@ func Inspect(ctx context.Context, t Target, p Point) (Plan, error) {
 		return Plan{}, err
 	}
 	// A read-only disk may be shared, as long as it is equal to the point.
-	return j.Plan, j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), func(d *disk) bool { return d.element.find("readonly") != nil }))
+	return j.Plan, j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), func(d *disk) bool { return d.element.Find("readonly") != nil }))
 }
 
 func newJob(ctx context.Context, t Target, p Point) (*job, error) {
@@ -113,11 +114,11 @@ func (j *job) checkDomain(l *libvirt.Libvirt) error {
 	if saved != 0 {
 		j.note("the VM's saved memory does not fit the restored disks, and is deleted; an undo does not bring it back")
 	}
-	if d.root.find("devices", "tpm") != nil {
+	if d.root.Find("devices", "tpm") != nil {
 		j.note("the state of the VM's TPM is not in the recovery point, and stays as it is")
 	}
-	for _, id := range d.root.all("genid") {
-		id.children = nil // a domain controller learns from a new generation ID that it was restored
+	for _, id := range d.root.All("genid") {
+		id.Children = nil // a domain controller learns from a new generation ID that it was restored
 	}
 	return err
 }
@@ -159,7 +160,7 @@ func (j *job) matchDisks(ctx context.Context, l *libvirt.Libvirt) error {
 	return nil
 }
 
-func (j *job) keep(x *node, s vm.Storage, why string) error {
+func (j *job) keep(x *virt.Node, s vm.Storage, why string) error {
 	if slices.Contains(j.domain.guarded, x) {
 		return j.refuse(s, fmt.Errorf("an earlier restore may have left it half-written, but %s", why))
 	}
@@ -206,9 +207,9 @@ func (j *job) add(ctx context.Context, d *disk) error {
 // examine sets the chain and the stamp of d, or marks it for creation.
 func (j *job) examine(ctx context.Context, d *disk) (err error) {
 	s := d.storage
-	if _, err := os.Lstat(s.Path); errors.Is(err, os.ErrNotExist) && d.element.attr("type") != "block" {
+	if _, err := os.Lstat(s.Path); errors.Is(err, os.ErrNotExist) && d.element.Attr("type") != "block" {
 		d.action, d.chain = api.RestoreCreate, vm.Chain{Own: []string{s.Path}}
-		d.element.remove(d.element.find("backingStore"))
+		d.element.Remove(d.element.Find("backingStore"))
 		return nil
 	}
 	d.chain, err = s.Chain(ctx)

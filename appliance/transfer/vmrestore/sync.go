@@ -165,7 +165,7 @@ func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
 	// Reading the images of all other domains takes long, so a Sync that continues another relies on its result.
 	var unchecked []*disk
 	for _, d := range j.disks {
-		if readOnly := d.element.find("readonly") != nil; readOnly && slices.Contains(changing, d) || !readOnly && !(j.Guarded && d.holds(opt.Since)) {
+		if readOnly := d.element.Find("readonly") != nil; readOnly && slices.Contains(changing, d) || !readOnly && !(j.Guarded && d.holds(opt.Since)) {
 			unchecked = append(unchecked, d)
 		}
 	}

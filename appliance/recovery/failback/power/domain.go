@@ -2,7 +2,6 @@ package power
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"time"
@@ -20,17 +19,12 @@ type Domain struct {
 }
 
 func (d Domain) do(ctx context.Context, calls func(*libvirt.Libvirt, libvirt.Domain) error) error {
-	id, err := hex.DecodeString(d.UUID)
-	if err != nil || len(id) != len(libvirt.UUID{}) {
-		return fmt.Errorf("%.64q is not the UUID of a domain", d.UUID)
-	}
-	conn, err := virt.Connect(ctx, d.Libvirt)
+	id, err := virt.ParseUUID(d.UUID)
 	if err != nil {
 		return err
 	}
-	defer conn.Disconnect()
-	return conn.Do(ctx, func(l *libvirt.Libvirt) error {
-		dom, err := l.DomainLookupByUUID(libvirt.UUID(id))
+	return virt.Call(ctx, d.Libvirt, func(l *libvirt.Libvirt) error {
+		dom, err := l.DomainLookupByUUID(id)
 		if err != nil {
 			return err
 		}
