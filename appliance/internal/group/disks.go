@@ -203,7 +203,7 @@ func (g *Group) AddDisk(ctx context.Context, d config.Disk, accept disk.Use) (st
 		// The cluster learns of a group with its first term.
 		end, sealErr := g.Path.Seal(ctx, "")
 		if sealErr != nil {
-			return "", fmt.Errorf("sealing: %w", sealErr)
+			return "", g.SealError(sealErr)
 		}
 		if _, err := g.AwaitCommit(ctx, end, func(api.Progress) {}); err != nil {
 			return "", err

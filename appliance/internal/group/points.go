@@ -67,7 +67,7 @@ func (g *Group) AwaitPoint(ctx context.Context, name string, end ident.Seq, err 
 		return api.Snapshot{}, gate.Op{Kind: gate.UnfinishedRevert}.Refusal(g.Name)
 	}
 	if err != nil && end == 0 {
-		return api.Snapshot{}, fmt.Errorf("sealing: %w", err)
+		return api.Snapshot{}, g.SealError(err)
 	}
 	var p *rpc.PointInfo
 	if err == nil {

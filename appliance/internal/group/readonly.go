@@ -154,13 +154,27 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 	return why, action
 }
 
-// readOnlyError refuses an operation on a group whose history has diverged. After a takeover, it gives the same reason as the status.
+// readOnlyError refuses an operation on a group whose history has diverged.
 func (g *Group) readOnlyError(err error) error {
+	return fmt.Errorf("%w: %w", api.ErrConflict, g.adviseReadOnly(err))
+}
+
+// SealError explains an error of Path.Seal. For a read-only group, it gives the reason and the advice of CheckWritable, but does not
+// wrap api.ErrConflict, which would change the exit code of the commands that seal.
+func (g *Group) SealError(err error) error {
+	if reason := g.Diverged.Get(); reason != nil && errors.Is(err, target.ErrFenced) {
+		return g.adviseReadOnly(reason)
+	}
+	return fmt.Errorf("sealing: %w", err)
+}
+
+// adviseReadOnly says why the group is read-only, and what to do. After a takeover, it gives the same reason as the status.
+func (g *Group) adviseReadOnly(err error) error {
 	if errors.Is(err, rpc.ErrStaleTerm) || errors.Is(err, rpc.ErrOwned) {
 		why, action := g.explainReadOnly(err)
-		return api.Advise(fmt.Errorf("%w: group %s is read-only: %s", api.ErrConflict, g.Name, why), "%s", action)
+		return api.Advise(fmt.Errorf("group %s is read-only: %s", g.Name, why), "%s", action)
 	}
-	return api.Advise(fmt.Errorf("%w: group %s is read-only: %w", api.ErrConflict, g.Name, err), "%s", divergenceAdvice(g.Name, err))
+	return api.Advise(fmt.Errorf("group %s is read-only: %w", g.Name, err), "%s", divergenceAdvice(g.Name, err))
 }
 
 // divergenceAdvice lists the operator's options for a group whose history has diverged.

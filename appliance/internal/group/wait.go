@@ -178,7 +178,7 @@ func diskProgress(disks []api.Disk, point ident.Point) api.Progress {
 func (g *Group) SealAndCommit(ctx context.Context) (ident.Point, error) {
 	end, err := g.Path.Seal(ctx, "")
 	if err != nil {
-		return ident.Point{}, fmt.Errorf("sealing: %w", err)
+		return ident.Point{}, g.SealError(err)
 	}
 	return g.AwaitCommit(ctx, end, func(api.Progress) {})
 }

@@ -45,6 +45,7 @@ type Alerts interface {
 
 // Groups is the part of group.Set that this package uses.
 type Groups interface {
+	All() []*group.Entry
 	ByID() map[ident.UUID]*group.Group
 	Volume(name string) (*group.Group, *intercept.Volume, error)
 }
@@ -84,10 +85,15 @@ func (s *Scrubber) Scrub(ctx context.Context, bytesPerSecond int64, report func(
 	return out, err
 }
 
-// scrubVolumes reads the volumes of all open groups, and continues after a group has failed.
+// scrubVolumes reads the volumes of all groups. It reports each group that fails or is not open, and continues with the others.
 func (s *Scrubber) scrubVolumes(ctx context.Context, bytesPerSecond int64, report func(api.Progress)) (volumes []api.ScrubVolume, _ error) {
 	var errs []error
-	for _, g := range s.groups.ByID() {
+	for _, entry := range s.groups.All() {
+		g, err := entry.Serving()
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
 		results, err := s.volumes.scrub(ctx, g, bytesPerSecond, report)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("group %s: %w", g.Name, err))

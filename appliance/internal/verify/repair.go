@@ -117,9 +117,10 @@ func repair(ctx context.Context, g *group.Group, v *intercept.Volume, out *api.V
 	}
 	out.Snapshot = "before-repair-" + stamp
 	end, err := g.Path.Seal(ctx, out.Snapshot)
-	if err == nil {
-		_, err = g.AwaitCommit(ctx, end, report)
+	if err != nil {
+		return g.SealError(err)
 	}
+	_, err = g.AwaitCommit(ctx, end, report)
 	if err == nil {
 		report(api.Progress{What: "sending the blocks of " + v.Name() + " that differ", Unit: "bytes"})
 		err = g.Shipper.SendDifferences(ctx, v.ID())

@@ -337,7 +337,7 @@ func (s *Verifier) Wait(ctx context.Context, volume string, report func(api.Prog
 	}
 	end, err := g.Path.Seal(ctx, "")
 	if err != nil {
-		return api.WaitResult{}, fmt.Errorf("sealing: %w", err)
+		return api.WaitResult{}, g.SealError(err)
 	}
 	point, err := g.AwaitFirstSync(ctx, v, end, func(p api.Progress) {
 		if why := g.CommitObstacle(); why != "" {
