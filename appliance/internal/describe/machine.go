@@ -38,13 +38,21 @@ func HasProtector(g *rpc.GroupStatus) bool {
 
 // Away reports whether the machine of a group is at the standby site, after a failover or a cutover.
 func Away(g *rpc.GroupStatus) bool {
-	return g.GetMachine().GetLive() != nil || DescribeRelocation(g) != nil
+	return g.GetMachine().GetLive() != nil || HasLeft(g)
 }
+
+// AwayAfterFailover reports whether a machine's record places it at the standby site because of a failover, and not a cutover.
+func AwayAfterFailover(m *rpc.MachineRecord) bool {
+	return m.GetLive() != nil && !m.GetLive().GetCutover()
+}
+
+// HasLeft reports whether a group was cut over or failed over, and no gateway has taken it since.
+func HasLeft(g *rpc.GroupStatus) bool { return DescribeRelocation(g) != nil }
 
 // Adopted reports whether a gateway has taken the group of a machine that still lives on the disks of its failover.
 func Adopted(g *rpc.GroupStatus) bool {
 	m := g.GetMachine()
-	return !FailedOver(g) && m.GetKind() != "" && m.GetLive() != nil && !m.GetLive().GetCutover()
+	return !FailedOver(g) && m.GetKind() != "" && AwayAfterFailover(m)
 }
 
 // FailoverTerm returns the term at which the group was fenced by the failover that is still in force, or 0. Unlike the group's own

@@ -127,7 +127,7 @@ func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 			why = api.Advise(fmt.Errorf("%w: a restore or a failback is fetching group %s", api.ErrConflict, describe.GroupName(g)), "weir group list shows it")
 		case own && s.groups.CheckRecordsReadable() != nil:
 			why = s.groups.CheckRecordsReadable()
-		case !own && describe.DescribeRelocation(g) == nil && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Online)}, g.GetContact().GetState()):
+		case !own && !describe.HasLeft(g) && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Online)}, g.GetContact().GetState()):
 			why = api.Advise(fmt.Errorf("%w: gateway %s may still be using the group", api.ErrConflict, g.GetGatewayName()), "delete and purge it there")
 		case own && len(g.GetVolumes()) > 0 && s.groups.Named(g.GetName()) != nil && id != name:
 			why = api.Advise(fmt.Errorf("%w: these may be the points that group %s is to be restored from", api.ErrConflict, g.GetName()), "if not, give the UUID: %s", id)

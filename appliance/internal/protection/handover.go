@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -75,6 +76,6 @@ func (s *Service) ordersFor(ctx context.Context, m *machine, in api.ProtectorRep
 	if errors.Is(err, rpc.ErrTooOld) || errors.Is(err, api.ErrNotFound) {
 		return orders, nil
 	}
-	orders.FailedOver = known.GetLive() != nil && !known.GetLive().GetCutover()
+	orders.FailedOver = describe.AwayAfterFailover(known)
 	return orders, err
 }

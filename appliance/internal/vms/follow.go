@@ -274,7 +274,7 @@ func (p *pass) visitServer(g *rpc.GroupStatus) sighting {
 	}
 	status, _ := p.protections.Protection(g.GetName())
 	calling := status.Leftovers && p.proc.Clock.Now().Sub(status.Reported) < agentSilence
-	if calling && failedOver(g.GetMachine()) && p.entryOf(g) != nil {
+	if calling && describe.AwayAfterFailover(g.GetMachine()) && p.entryOf(g) != nil {
 		return sighting{state: rpc.SightingRunning}
 	}
 	return sighting{}
@@ -294,7 +294,7 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 			return seen
 		}
 		if isLiveCopy(m, p.self, d.Disks) {
-			if describe.DescribeRelocation(g) != nil && m.GetHome().GetGateway() != p.self {
+			if describe.HasLeft(g) && m.GetHome().GetGateway() != p.self {
 				p.adopt(ctx, g, here)
 			}
 			here.State = vm.Off
@@ -302,7 +302,7 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 	}
 	switch {
 	case here.State == vm.InTransit:
-	case here.State == vm.Running, here.State == vm.Paused && failedOver(m): // a cutover leaves its source paused
+	case here.State == vm.Running, here.State == vm.Paused && describe.AwayAfterFailover(m): // a cutover leaves its source paused
 		seen.state = visitorSighting(nil, here.State)
 		p.report(here, "its machine "+m.GetName()+" runs at the standby site; power this VM off with: virsh --connect "+shell.Word(here.uri)+" destroy "+shell.Word(here.Name))
 	case m.GetHome().GetGateway() == p.self && seen.state != "":

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // guard keeps the source VM of a failed-over machine from running beside its copy. It is stored, so that it also works while the cluster
@@ -26,8 +26,6 @@ type guard struct {
 // guardCallTimeout is how long a VM that should be paused keeps running while the cluster does not answer.
 const guardCallTimeout = 3 * time.Second
 
-func failedOver(m *rpc.MachineRecord) bool { return m.GetLive() != nil && !m.GetLive().GetCutover() }
-
 // keepGuards creates, enforces and ends the guards, and returns the state of each guarded VM. The caller holds mu.
 func (s *Service) keepGuards(ctx context.Context) map[string]vm.RunState {
 	due := maps.Clone(s.guards)
@@ -36,13 +34,13 @@ func (s *Service) keepGuards(ctx context.Context) map[string]vm.RunState {
 		if _, has := due[machine]; has || entry == nil {
 			continue
 		}
-		if seen, _, _ := s.groups.Cluster.LatestOf(entry.Current().ID); failedOver(seen.GetMachine()) && s.held(seen) == nil {
+		if seen, _, _ := s.groups.Cluster.LatestOf(entry.Current().ID); describe.AwayAfterFailover(seen.GetMachine()) && s.held(seen) == nil {
 			due[machine] = guard{Group: entry.Current().ID, VM: p.Config}
 		}
 	}
 	for machine, a := range s.adoptions {
 		seen, _, _ := s.groups.Cluster.LatestOf(a.Group)
-		if _, has := due[machine]; !has && failedOver(seen.GetMachine()) {
+		if _, has := due[machine]; !has && describe.AwayAfterFailover(seen.GetMachine()) {
 			due[machine] = guard{Group: a.Group, VM: vm.Config{Libvirt: a.VM.Libvirt, UUID: a.UUID, QMP: a.VM.QMP}}
 		}
 	}
@@ -72,7 +70,7 @@ func (s *Service) keepGuard(ctx context.Context, machine string, g guard) (vm.Ru
 		cancel()
 	}
 	switch {
-	case errors.Is(unknown, api.ErrNotFound), unknown == nil && (m.GetLive() == nil || !has && !failedOver(m)):
+	case errors.Is(unknown, api.ErrNotFound), unknown == nil && (m.GetLive() == nil || !has && !describe.AwayAfterFailover(m)):
 		return vm.InTransit, s.endGuard(ctx, machine, m.GetHome().GetGateway() == s.proc.CertName)
 	case unknown == nil:
 		g.Replaced = isLiveCopy(m, s.proc.CertName, d.Disks)

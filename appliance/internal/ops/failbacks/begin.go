@@ -134,7 +134,7 @@ func hostOf(st *rpc.StatusReply, role, name string) *rpc.HostRecord {
 
 // protectorOf returns the gateway that has a group and copies its machine, or "".
 func protectorOf(g *rpc.GroupStatus) string {
-	if describe.DescribeRelocation(g) != nil || g.GetMachine().GetProtector() != g.GetGatewayName() {
+	if describe.HasLeft(g) || g.GetMachine().GetProtector() != g.GetGatewayName() {
 		return ""
 	}
 	return g.GetGatewayName()

@@ -60,7 +60,7 @@ func (n nodeTasks) grantFailedOver(ctx context.Context) {
 		st, _, _ := n.Cluster.Latest()
 		for _, gateway := range standbyGateways(st, n.Proc.CertName) {
 			for _, g := range st.GetGroups() {
-				if m := g.GetMachine(); m.GetKind() != api.SourceVM || m.GetLive().GetNode() != n.Proc.CertName || describe.DescribeRelocation(g) == nil {
+				if m := g.GetMachine(); m.GetKind() != api.SourceVM || m.GetLive().GetNode() != n.Proc.CertName || !describe.HasLeft(g) {
 					continue
 				}
 				if key := (grant{describe.UUID(g.GetGroup()), gateway}); granted[key] != g.GetTerm() && n.grant(ctx, key.group, gateway, true) == nil {
@@ -120,7 +120,7 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 			return nil, errMoved(o)
 		case protector != "":
 			return g, nil
-		case describe.DescribeRelocation(g) == nil: // a gateway has taken the group, and is reading the disks
+		case !describe.HasLeft(g): // a gateway has taken the group, and is reading the disks
 		case len(standbyGateways(st, node)) == 0:
 			return nil, api.Advise(unprotected, "%s", api.Step("run a gateway on the machine's host, and put it into the node's site", "weir cluster site standby GATEWAY --node "+shell.Word(node)))
 		case time.Since(began) > adoptionWait:

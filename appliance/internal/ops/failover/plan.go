@@ -240,7 +240,7 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 		out.State = api.FailoverDone
 	case describe.FailedOver(g):
 		out.State = api.FailoverFenced
-	case describe.DescribeRelocation(g) != nil:
+	case describe.HasLeft(g):
 		out.State = api.FailoverMoved
 	}
 	// At the end of a move, two groups have the volume but only one has its disks.

@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 )
 
@@ -112,7 +113,7 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 		}
 		p.DrillsSince = s.proc.Clock.Now()
 		r := s.newDrill(p)
-		if slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return hasLeft(groups[m.GroupID]) }) {
+		if slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return describe.HasLeft(groups[m.GroupID]) }) {
 			return nil // the real machines run here now, and the readiness check reports that
 		}
 		r.Scheduled = true

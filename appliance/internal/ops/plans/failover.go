@@ -141,7 +141,7 @@ func (w *worker) fence(ctx context.Context) error {
 	// After a restart the node does not know yet that the gateway is gone, but a failover that has begun must be finished.
 	r.Force = r.Force || slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool {
 		g := groups[m.GroupID]
-		return m.Phase == api.MachinePending && hasLeft(g) && cmp.Or(g.GetMachine().GetLive().GetNode(), w.node()) == w.node()
+		return m.Phase == api.MachinePending && describe.HasLeft(g) && cmp.Or(g.GetMachine().GetLive().GetNode(), w.node()) == w.node()
 	})
 	in, failure := w.failoverRequest(ctx, r, groups)
 	if failure == nil && len(in.Groups) > 0 {

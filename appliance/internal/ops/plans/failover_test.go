@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 )
 
 var errInjected = errors.New("injected failure")
@@ -90,9 +91,9 @@ func TestFailoverRun(t *testing.T) {
 	scenario(t, "skipped group is fenced later", func(s *fakeSite) {
 		s.must(s.failoverWith(api.PlanFailoverRequest{Skip: []string{"gw/web"}}))
 		s.finish(api.ResultPassed)
-		early := hasLeft(s.web)
+		early := describe.HasLeft(s.web)
 		s.must(s.failover())
-		if s.begin(); early || !hasLeft(s.web) {
+		if s.begin(); early || !describe.HasLeft(s.web) {
 			s.t.Error(early, s.web)
 		}
 	})
@@ -107,7 +108,7 @@ func TestFailoverRun(t *testing.T) {
 		s.must(s.failover())
 		s.fence(s.db, s.db.Head)
 		s.web.Contact.State = api.GatewayUnknown
-		if s.begin(); !hasLeft(s.web) {
+		if s.begin(); !describe.HasLeft(s.web) {
 			s.t.Error("half of the application is failed over")
 		}
 	})

@@ -35,11 +35,10 @@ func groupsOf(st *rpc.StatusReply) groupSet {
 	return set
 }
 
-// hasLeft reports whether a group was cut over or failed over, and no gateway has taken it since.
-func hasLeft(g *rpc.GroupStatus) bool { return describe.DescribeRelocation(g) != nil }
-
 // inUse reports whether a gateway still replicates the group.
-func inUse(g *rpc.GroupStatus) bool { return !hasLeft(g) && !g.GetContact().GetPolicy().GetRetired() }
+func inUse(g *rpc.GroupStatus) bool {
+	return !describe.HasLeft(g) && !g.GetContact().GetPolicy().GetRetired()
+}
 
 // byName returns the ID for each GATEWAY/GROUP. Of several groups with one name, it prefers the one in use, and then the newer point.
 func (set groupSet) byName() map[string]string {

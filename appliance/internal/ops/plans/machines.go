@@ -19,7 +19,7 @@ import (
 // replacement returns the group to which the machine of g is copied now, or nil if that is still g or there is none.
 func (set groupSet) replacement(g *rpc.GroupStatus) *rpc.GroupStatus {
 	m := g.GetMachine()
-	if g == nil || hasLeft(g) || inUse(g) && (m.GetKind() == "" || describe.HasProtector(g)) {
+	if g == nil || describe.HasLeft(g) || inUse(g) && (m.GetKind() == "" || describe.HasProtector(g)) {
 		return nil
 	}
 	for _, other := range set {
@@ -66,7 +66,7 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 
 // isAway reports whether a plan at the node has nothing to fail over for the group, because its machine has already left.
 func isAway(g *rpc.GroupStatus, node string) bool {
-	return hasLeft(g) || describe.Adopted(g) && g.GetMachine().GetLive().GetNode() == node
+	return describe.HasLeft(g) || describe.Adopted(g) && g.GetMachine().GetLive().GetNode() == node
 }
 
 // leftAt returns the term that identifies the failover or cutover of a group, if it has left its gateway.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -81,7 +82,7 @@ func TestRepeatedFailoverStartsWhatIsOff(t *testing.T) {
 		s.db.Gateway, s.db.Term = nil, 9
 		protect(s.db)
 		s.must(s.failover())
-		if s.begin(); !hasLeft(s.db) {
+		if s.begin(); !describe.HasLeft(s.db) {
 			s.t.Error("the second disaster gets the report of the first")
 		}
 	})

@@ -81,7 +81,7 @@ func currentMove(p *plan, groups groupSet) *runRecord {
 // an interrupted cutover has already fenced a group, the move that it prepared stays as it is.
 func (s *Service) prepareMove(ctx context.Context, p *plan, groups groupSet, diskIDs []string) (*runRecord, error) {
 	r, waiting := s.newRun(p, api.RunMove), currentMove(p, groups)
-	if waiting != nil && slices.ContainsFunc(waiting.Machines, func(m api.RunMachine) bool { return hasLeft(groups[m.GroupID]) }) {
+	if waiting != nil && slices.ContainsFunc(waiting.Machines, func(m api.RunMachine) bool { return describe.HasLeft(groups[m.GroupID]) }) {
 		return waiting, nil
 	}
 	if other := p.active(s.node()); other != nil && other != waiting {
@@ -137,7 +137,7 @@ func (s *Service) startMove(ctx context.Context, p *plan, r *runRecord, groups g
 			return slices.ContainsFunc(disks, func(d api.Disk) bool { return d.ID == own.ID })
 		})
 		g := groups[m.GroupID]
-		if !hasLeft(g) || describe.FailedOver(g) || attached {
+		if !describe.HasLeft(g) || describe.FailedOver(g) || attached {
 			pending = append(pending, m.Group)
 		}
 		m.Point, _ = s.choosePoint(ctx, g, api.PlanPoints{}) // the newest point needs no call
