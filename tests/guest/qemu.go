@@ -11,6 +11,10 @@ import (
 	"strings"
 )
 
+// processor is the model that QEMU emulates. It lacks AES, AVX and the fast string instructions, whose emulation is much slower
+// than the plain code that replaces them.
+const processor = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand"
+
 // Config says how a guest runs.
 type Config struct {
 	// Script is run by busybox's shell with -e and -u, as root, with everything in tmpfs. It shall print little: the
@@ -67,10 +71,10 @@ func (image *Image) machine(c Config, initrd, console, output string) []string {
 		c.MemoryMiB = 768
 	}
 	return append([]string{
-		"-accel", "tcg", "-cpu", "max", "-smp", "1", "-m", fmt.Sprint(c.MemoryMiB), "-display", "none", "-no-reboot",
+		"-accel", "tcg", "-cpu", processor, "-smp", "1", "-m", fmt.Sprint(c.MemoryMiB), "-display", "none", "-no-reboot",
 		"-nodefaults", "-kernel", image.Kernel, "-initrd", initrd,
 		// Without no_timer_check, the kernel panics if a busy host delivers the first timer interrupts late.
-		"-append", "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check rdinit=/init cryptomgr.notests mitigations=off init_on_alloc=0",
+		"-append", "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check rdinit=/init cryptomgr.notests mitigations=off init_on_alloc=0 noreplace-smp",
 		"-serial", "file:" + console, "-serial", "file:" + output,
 		"-netdev", network(c.Forward), "-device", "virtio-net-pci,netdev=n", "-device", "virtio-rng-pci",
 	}, c.Args...)

@@ -117,8 +117,7 @@ func (s Server) change(ctx context.Context, step, path string) error {
 
 // Hardware returns QEMU's arguments for the server with the disk at path. A local port leads to its shell.
 func (Server) Hardware(path string, firmware Firmware, shellPort int) []string {
-	// Emulated AES, AVX and string instructions are much slower than the plain code that replaces them.
-	args := []string{"-accel", "tcg", "-cpu", "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand", "-m", "768", "-display", "none", "-nodefaults", "-no-reboot",
+	args := []string{"-accel", "tcg", "-cpu", processor, "-m", "768", "-display", "none", "-nodefaults", "-no-reboot",
 		"-uuid", "00000000-0000-4000-8000-000000000058",
 		"-drive", "if=none,format=raw,cache=unsafe,id=disk,file=" + path, "-device", "nvme,serial=server,drive=disk,bootindex=1",
 		"-netdev", network(map[int]int{23: shellPort}), "-device", "vmxnet3,netdev=n,addr=0x12,romfile="}

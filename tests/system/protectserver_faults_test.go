@@ -93,10 +93,15 @@ var serverFaults = []serverFault{
 
 // TestProtectServerUnderFaults injects each fault during the first copy and during later rounds. The server must keep writing, and
 // every recovery point must hold exactly its first writes on both disks. Without the consistency rule, that check must fail.
+// The seed chooses one kernel, and `make test-vm` uses both.
 //
 //weir:heavy
 func TestProtectServerUnderFaults(t *testing.T) {
-	onBothKernels(t, func(t *testing.T, recipe guest.Recipe) {
+	kernels := serverKernels
+	if !*vm {
+		kernels = []string{serverKernels[newRand(t).IntN(len(serverKernels))]}
+	}
+	onKernels(t, kernels, func(t *testing.T, recipe guest.Recipe) {
 		gateway := upSpec(t)
 		if os.Geteuid() == 0 {
 			dir := t.TempDir()

@@ -51,9 +51,12 @@ type serverRig struct {
 	inconsistent func(point uint64, err error) // fails the test, unless it is replaced
 }
 
-// onBothKernels runs a subtest with the kernel of Debian 12, and one with that of Debian 13.
-func onBothKernels(t *testing.T, test func(*testing.T, guest.Recipe)) {
-	for _, release := range []string{"bookworm", "trixie"} {
+// serverKernels names Debian 12 and Debian 13, on whose kernels the agent is tested.
+var serverKernels = []string{"bookworm", "trixie"}
+
+// onKernels runs a subtest with the kernel of each Debian release.
+func onKernels(t *testing.T, releases []string, test func(*testing.T, guest.Recipe)) {
+	for _, release := range releases {
 		recipe := guest.Default
 		recipe.Release, recipe.Modules = release, []string{"virtio_net", "virtio_blk", "virtio_scsi", "sd_mod", "xfs", "crc32c-intel", "loop"}
 		recipe.Programs, recipe.Packages = []string{"mke2fs", "mkfs.xfs", "sg_raw"}, []string{"busybox-static", "e2fsprogs", "xfsprogs", "sg3-utils", "libc6"}
@@ -129,9 +132,7 @@ func (r *serverRig) drive(name string) string {
 
 // boot starts the guest, and mounts its file systems. The first boot creates them. further are more arguments for QEMU.
 func (r *serverRig) boot(further ...string) {
-	// Emulated AES, AVX and string instructions are much slower than the plain code that replaces them.
-	args := []string{"-cpu", "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand",
-		"-append", "console=ttyS0 quiet panic=-1 no_timer_check rdinit=/init cryptomgr.notests mitigations=off init_on_alloc=0 noreplace-smp",
+	args := []string{
 		"-uuid", "00000000-0000-4000-8000-000000000034", "-monitor", "unix:" + r.path("monitor") + ",server,nowait",
 		"-drive", r.drive("nvme0n1"), "-device", "nvme-subsys,id=s", "-device", "nvme,serial=n,subsys=s", "-device", "nvme-ns,drive=nvme0n1,shared=on"}
 	args = append(append(args, "-drive", r.drive("vda"), "-device", "virtio-blk-pci,drive=vda"), further...)

@@ -35,7 +35,7 @@ func TestProtectServer(t *testing.T) {
 //
 //weir:heavy
 func TestProtectServerTracking(t *testing.T) {
-	onBothKernels(t, func(t *testing.T, recipe guest.Recipe) {
+	onKernels(t, serverKernels, func(t *testing.T, recipe guest.Recipe) {
 		r := newServerRig(t, recipe, upSpec(t), "1s")
 		r.createDisk("nvme1n1", nil, 48<<20)
 		r.createDisk("sda", nil, 8<<20)
