@@ -26,17 +26,18 @@ FUZZ_PACKAGES ?= $$($(GO) list ./... | grep -v /weir/tests)
 IMAGE         ?= build/image
 
 # The version and timestamp of images and packages.
-VERSION       ?= 0.4.0
+VERSION       ?= 0.5.0
 export SOURCE_DATE_EPOCH ?= 1767225600
 
 .DEFAULT_GOAL := help
-.PHONY: help build image image-check stripped deb release release-check demo model learned packages vet lint unit system browser test test-full test-vm bench wire truth soak fuzz clean
+.PHONY: help build image image-check stripped deb release release-check demo model learned clean
+.PHONY: packages next-clients vet analyze lint unit system browser test test-extra test-full test-vm bench wire truth soak fuzz
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
 
 build: ## build the static binary bin/weir
-	$(GO) build -o bin/weir ./cmd/weir
+	$(TOOL_GC) $(GO) build -o bin/weir ./cmd/weir
 
 image: build ## build the appliance (raw, qcow2, OVA, OCI) and its bill of materials in build/image; needs root
 	tests/install.sh appliance/image/builder/packages.txt
@@ -72,12 +73,18 @@ demo: build ## replicate a volume to a standby disk, and compare them byte by by
 packages: ## install the Debian packages that the tests need
 	tests/install.sh
 
-vet: ## run go vet and staticcheck on all code, tests included, and look for dead code
+# If the download fails, the script and the tests that need these clients say so.
+next-clients: packages
+	-tests/nextclients.sh
+
+vet: ## run go vet on all code, tests included
 	$(TOOL_GC) $(GO) vet ./...
+
+analyze: ## run staticcheck on all code, tests included, and look for dead code
 	$(TOOL_GC) $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) tests/lint/deadcode.sh
 
-lint: vet ## also check formatting, imports and docs
+lint: vet analyze ## run both, and check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint
 
 unit: ## run the quick tier of the unit tests
@@ -89,17 +96,21 @@ system: ## the quick tier of the system tests: real clients, a Linux guest, cras
 browser: ## the quick tier of the tests in Chromium; screenshots are left in build/browser
 	$(RUNNER) ./tests/browser
 
-test: packages ## install what is missing, run the linters, and run the quick tier of all tests
+test: packages ## install what is missing, and run go vet and the quick tier of all tests
 	$(MAKE) vet
 	$(RUNNER)
 
-test-full: packages ## the same with every test at full length and a new seed, and upgrades from each release
-	$(MAKE) vet
-	$(RUNNER) -full
+test-extra: packages ## run the rest of CI: the other linters, the race detector, and the tests with an S3 server
+	$(MAKE) analyze
+	$(RUNNER) -extra
 
-test-vm: build packages image ## test dm-multipath, power failures, the appliance in VMs, and the package on a minimal Debian
+test-full: next-clients ## run the linters and every test at full length; continues an unfinished run
+	$(MAKE) vet analyze
+	$(RUNNER) -full -resume
+
+test-vm: build next-clients image ## test dm-multipath, power failures, the appliance in VMs, and the package on a minimal Debian
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
-		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI' \
+		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI|ProtectServerUnderFaults' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
 
 bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the link; needs root
@@ -120,7 +131,8 @@ truth: build ## check the five change classes against workloads whose changes ar
 wire: build ## only count the bytes on the wire, step by step
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench wire
 
-soak: ## the crash and cluster tests with many rounds
+soak: ## the crash and cluster tests with many rounds, and the long tests with the race detector
+	$(RUNNER) -full -race ./... -- -test.short=false
 	$(RUNNER) -full -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove|^TestPair$$' ./tests/system -- \
 		-pair-rounds=$(SOAK_ROUNDS) -rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS) -group-rounds=$(SOAK_ROUNDS)
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk

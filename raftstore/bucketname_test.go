@@ -9,6 +9,8 @@ import (
 
 // TestBucketIsNamedOnce gives three nodes a bucket without conditional writes at the same time. Before that, one node points to another
 // bucket, which must not get an identity.
+//
+//weir:extra
 func TestBucketIsNamedOnce(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)

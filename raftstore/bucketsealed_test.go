@@ -24,6 +24,8 @@ import (
 // TestSealedBucket runs three encrypting nodes with a real S3 server. No content is readable in the server's files. Points read back on
 // each node, also after replacing the wrapping key, rotating data keys, and emptying a node's directory. A node with the wrong key reports
 // that and reads nothing.
+//
+//weir:extra
 func TestSealedBucket(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)

@@ -27,6 +27,8 @@ func onServer(s *buckettest.Server) func(*Bucket) {
 
 // TestBucketServer runs three nodes with a real S3 server. Points read back on each node, the bucket has an outage, and space is freed. An
 // object deleted and one damaged outside Weir are reported with their points and ranges.
+//
+//weir:extra
 func TestBucketServer(t *testing.T) {
 	t.Parallel()
 	s := buckettest.StartServer(t)

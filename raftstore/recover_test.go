@@ -52,6 +52,8 @@ func (w *writer) reads(n *Node, kept map[ident.Point][]byte) int {
 
 // TestRecover wipes a single node whose content is in a real S3 bucket. All points in the manifest are recovered with their names, with and
 // without encryption, and the gateway resumes.
+//
+//weir:extra
 func TestRecover(t *testing.T) {
 	for _, sealed := range []bool{false, true} {
 		s := buckettest.StartServer(t)

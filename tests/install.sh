@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs missing dependencies: the Debian packages of tests/packages.txt or of another list, then the two npm packages of
-# tests/browser/package-lock.json, and the clients of tests/nextclients.sh. Does nothing when all are present.
+# tests/browser/package-lock.json. Does nothing when all are present.
 set -eu
 list=${1:-$(dirname "$0")/packages.txt} # another list: its packages, and nothing else
 
@@ -11,7 +11,6 @@ fi
 
 others() {
 	[ "$list" = "$(dirname "$0")/packages.txt" ] || return 0
-	"$(dirname "$0")/nextclients.sh" || true # it says what is missing then; so does the test that needs it
 	cd "$(dirname "$0")/browser"
 	cmp -s package-lock.json node_modules/.lock && return 0
 	if npm ci --ignore-scripts --no-audit --no-fund; then

@@ -26,6 +26,8 @@ func client(t *testing.T, url, secret string) bucket.Client {
 }
 
 // TestServer runs the client against a real server: the conformance checks, wrong keys, a missing bucket, and a restart of the server.
+//
+//weir:extra
 func TestServer(t *testing.T) {
 	s := buckettest.StartServer(t)
 	conformance(t, client(t, s.URL(), buckettest.SecretKey))

@@ -24,6 +24,8 @@ import (
 
 // TestWithoutConditionalWrites uses stores that reject or ignore conditional writes. Concurrent clients must agree on the bucket's
 // identity.
+//
+//weir:extra
 func TestWithoutConditionalWrites(t *testing.T) {
 	for name, answer := range map[string]func(http.ResponseWriter, *http.Request) bool{
 		"refused": buckettest.AsB2,

@@ -47,7 +47,7 @@ func TestGuarantees(t *testing.T) {
 				if !found {
 					t.Errorf("%s: there is no %s in %s", section[1], name, m[1])
 				}
-				quick = quick || found && test.In(suite.Quick)
+				quick = quick || found && test.FirstTier() == suite.Quick
 			}
 		}
 		if !quick {

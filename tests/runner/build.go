@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/weirstor/weir/tests/suite"
 )
 
 const (
@@ -26,21 +28,34 @@ var raceFlags = []string{
 	"-gcflags=github.com/klauspost/compress/...=-dwarf=false -d=checkptr=0 -race=false",
 }
 
-// programs are the executables that tests start. Each is built only if a selected test imports the package that
-// starts it.
-var programs = []struct {
-	importer string // suffix of that package's import path
-	variable string // passes the executable's path to the tests
+// program is an executable that tests start.
+type program struct {
+	importer string     // suffix of the import path of the package through which tests start it
+	tier     suite.Tier // the first tier that has it
+	variable string     // passes the executable's path to the tests
 	module   string
 	source   string
 	flags    []string // of go build
-}{
-	{"/tests/harness", "WEIR_BINARY", ".", "./cmd/weir", nil},
-	{"/buckettest", "WEIR_S3_SERVER", "tests/s3server", "github.com/versity/versitygw/cmd/versitygw", []string{
-		// Most of the server's code is clients of other services. Optimizing them only costs time.
-		"-gcflags=github.com/...=-dwarf=false", "-gcflags=github.com/aws/...=" + unoptimized,
-		"-gcflags=github.com/Azure/...=" + unoptimized, "-gcflags=github.com/hashicorp/...=" + unoptimized, "-ldflags=-w",
-	}},
+}
+
+var (
+	product = program{importer: "/tests/harness", variable: "WEIR_BINARY", module: ".", source: "./cmd/weir"}
+
+	s3Server = program{
+		importer: "/buckettest", tier: suite.Extra, variable: "WEIR_S3_SERVER",
+		module: "tests/s3server", source: "github.com/versity/versitygw/cmd/versitygw",
+		flags: []string{
+			// Most of the server's code is clients of other services. Optimizing them only costs time.
+			"-gcflags=github.com/...=-dwarf=false", "-gcflags=github.com/aws/...=" + unoptimized,
+			"-gcflags=github.com/Azure/...=" + unoptimized, "-gcflags=github.com/hashicorp/...=" + unoptimized, "-ldflags=-w",
+		},
+	}
+
+	programs = []program{product, s3Server}
+)
+
+func (p program) neededBy(j *job) bool {
+	return j.tier >= p.tier && slices.ContainsFunc(j.pkg.TestImports, func(i string) bool { return strings.HasSuffix(i, p.importer) })
 }
 
 // build builds everything that the jobs need, and sets the path of each job's test binary.
@@ -65,17 +80,15 @@ func build(ctx context.Context, jobs []*job) error {
 
 func buildPrograms(ctx context.Context, jobs []*job) error {
 	for _, p := range programs {
-		imports := func(j *job) bool {
-			return slices.ContainsFunc(j.pkg.TestImports, func(i string) bool { return strings.HasSuffix(i, p.importer) })
-		}
-		if os.Getenv(p.variable) != "" || !slices.ContainsFunc(jobs, imports) {
+		if os.Getenv(p.variable) != "" || !slices.ContainsFunc(jobs, p.neededBy) {
 			continue
 		}
-		binary, err := filepath.Abs(filepath.Join("bin", path.Base(p.source)))
+		binary, err := filepath.Abs(filepath.Join(binaryDir, path.Base(p.source)))
 		if err != nil {
 			return err
 		}
-		args := slices.Concat([]string{"build", "-C", p.module, "-o", binary}, p.flags, []string{p.source})
+		// Without the stamp of the commit, a binary and the passes that depend on it stay valid across commits.
+		args := slices.Concat([]string{"build", "-C", p.module, "-buildvcs=false", "-o", binary}, p.flags, []string{p.source})
 		if err := goCommand(ctx, args...).Run(); err != nil {
 			return fmt.Errorf("building %s: %w", p.source, err)
 		}

@@ -1,4 +1,4 @@
-// Runner builds and runs the test suite. `make test` and `make test-full` call it from the root of the repository:
+// Runner builds and runs the test suite. The test targets of the Makefile call it from the root of the repository:
 //
 //	go run ./tests/runner [flags] [packages] [-- flags of the tests]
 //
@@ -8,6 +8,9 @@
 //
 // A test that makes no progress for almost three minutes fails with the stacks of all its processes. A failed test is
 // never retried. The output of every test is kept in build/test/logs.
+//
+// With -resume, a full run keeps its seed and its passes in build/test/resume until every test has passed. A pass counts only
+// for the same test binary, programs, flags, installed packages and input files.
 //
 // Package suite decides which tests run, and which of them with the race detector.
 package main

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,6 +27,7 @@ const logDir = "build/test/logs"
 type job struct {
 	pkg       *suite.Package
 	name      string
+	short     bool
 	race      bool
 	heavy     bool // needs a processor of its own
 	tier      suite.Tier
@@ -33,6 +35,7 @@ type job struct {
 	flags     []string // passed to the test binary
 	hangLimit time.Duration
 	binary    string // set by build
+	key       string // set by resume, if the run can be resumed
 }
 
 func (j *job) String() string { return j.pkg.Path + " " + j.name }
@@ -45,20 +48,22 @@ func (j *job) mode() string {
 }
 
 func (j *job) logPath() string {
-	return filepath.Join(logDir, fmt.Sprintf("%s.%s.%d.log", strings.ReplaceAll(j.pkg.Path, "/", "."), j.name, j.seed))
+	return filepath.Join(logDir, fmt.Sprintf("%s.%s.%s.%d.log", strings.ReplaceAll(j.pkg.Path, "/", "."), j.name, j.mode(), j.seed))
 }
 
 // marker returns an environment entry that identifies the processes of this job on the machine.
-func (j *job) marker() string { return fmt.Sprintf("WEIR_TEST_JOB=%d %s %d", os.Getpid(), j, j.seed) }
+func (j *job) marker() string {
+	return fmt.Sprintf("WEIR_TEST_JOB=%d %s %s %d", os.Getpid(), j, j.mode(), j.seed)
+}
 
 // repeatCommand returns the shell command that runs this job alone.
 func (j *job) repeatCommand() string {
 	command := "go run ./tests/runner"
-	if j.tier == suite.Full {
-		command += " -full"
-	}
-	if !j.race && !j.pkg.External() {
-		command += " -race=false"
+	switch j.tier {
+	case suite.Extra:
+		command += fmt.Sprintf(" -extra -race=%t", j.race)
+	case suite.Full:
+		command += fmt.Sprintf(" -full -race=%t", j.race)
 	}
 	command += fmt.Sprintf(" -seed %d -run '^%s$' ./%s", j.seed, j.name, j.pkg.Path)
 	if len(j.flags) > 0 {
@@ -78,7 +83,12 @@ type result struct {
 	wall, cpu time.Duration
 }
 
-type skip struct{ test, reason string }
+type skip struct{ Test, Reason string }
+
+// skipped reports whether the top-level test was skipped.
+func (r result) skipped() bool {
+	return r.err == nil && slices.ContainsFunc(r.skips, func(s skip) bool { return s.Test == r.name })
+}
 
 // run runs the test in a new session, and ends all processes that the test leaves behind.
 func (j *job) run(ctx context.Context) result {
@@ -124,17 +134,29 @@ func (r *result) execute(ctx context.Context) error {
 	return errors.Join(err, logErr)
 }
 
+// arguments returns the arguments that select the test and its length.
+func (j *job) arguments() []string {
+	args := []string{"-test.v", "-test.paniconexit0", "-test.run=^" + j.name + "$"}
+	if j.short {
+		args = append(args, "-test.short")
+	}
+	return append(args, j.flags...)
+}
+
 func (j *job) command() (*exec.Cmd, error) {
 	binary, err := filepath.Abs(j.binary)
 	if err != nil {
 		return nil, err
 	}
 	// At this niceness, Weir does not lower its background threads further, so a test's workload has no priority over them.
-	args := []string{"-n", "15", binary, "-test.v", "-test.paniconexit0", "-test.run=^" + j.name + "$"}
-	if j.tier == suite.Quick {
-		args = append(args, "-test.short")
+	cmd := exec.Command("nice", append([]string{"-n", "15", binary}, j.arguments()...)...)
+	if j.key != "" {
+		log, err := filepath.Abs(j.accessLogPath())
+		if err != nil {
+			return nil, err
+		}
+		cmd.Args = append(cmd.Args, "-test.testlogfile="+log)
 	}
-	cmd := exec.Command("nice", append(args, j.flags...)...)
 	cmd.Dir = j.pkg.Path
 	cmd.Env = append(cmd.Environ(), j.marker(), fmt.Sprintf("%s=%d", testenv.SeedVariable, j.seed), fmt.Sprintf("RAPID_SEED=%d", j.seed))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Unshareflags: mountNamespaceFlag()}

@@ -1,17 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"regexp"
-	"runtime"
 	"slices"
 	"syscall"
 	"time"
@@ -20,24 +15,14 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// quickSeed is the seed of the quick tier. It is fixed so that a change is judged by the same random choices everywhere.
-const quickSeed = 1
-
-type options struct {
-	tier      suite.Tier
-	race      bool
-	seed      uint64
-	match     *regexp.Regexp
-	count     int
-	parallel  int
-	hangLimit time.Duration
-	patterns  []string
-	testFlags []string
-}
-
 func main() {
+	opt, err := parseFlags(os.Args[1:])
+	if err := errors.Join(err, setEnvironment()); err != nil {
+		fmt.Fprintln(os.Stderr, "runner:", err)
+		os.Exit(2)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	passed, err := run(ctx, parseFlags(os.Args[1:]))
+	passed, err := run(ctx, opt)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "runner:", err)
@@ -47,68 +32,64 @@ func main() {
 	}
 }
 
-func parseFlags(args []string) options {
-	opt := options{match: regexp.MustCompile("")}
-	if i := slices.Index(args, "--"); i >= 0 {
-		args, opt.testFlags = args[:i], args[i+1:]
-	}
-	flags := flag.NewFlagSet("runner", flag.ExitOnError)
-	full := flags.Bool("full", false, "run the full tier instead of the quick one")
-	flags.BoolVar(&opt.race, "race", true, "use the race detector for the tests for which the tier asks for it")
-	flags.Uint64Var(&opt.seed, "seed", 0, "seed of all random choices (default 1, or a new one with -full)")
-	flags.Func("run", "run only the top-level tests that match this `regexp`", func(expr string) (err error) {
-		opt.match, err = regexp.Compile(expr)
-		return err
-	})
-	flags.IntVar(&opt.count, "count", 1, "run each test this many times, with consecutive seeds")
-	flags.IntVar(&opt.parallel, "parallel", 5*runtime.GOMAXPROCS(0), "run at most this many tests at once")
-	flags.DurationVar(&opt.hangLimit, "hang-limit", 170*time.Second, "end a test that makes no progress for this long")
-	_ = flags.Parse(args) // It exits on an error.
-	if opt.patterns = flags.Args(); len(opt.patterns) == 0 {
-		opt.patterns = []string{"./..."}
-	}
-	if *full {
-		opt.tier = suite.Full
-		opt.seed = cmp.Or(opt.seed, 1+rand.Uint64N(1e9))
-	}
-	opt.seed = cmp.Or(opt.seed, quickSeed)
-	return opt
-}
-
 // run reports whether all selected tests passed or were skipped.
 func run(ctx context.Context, opt options) (passed bool, err error) {
 	if _, err := os.Stat("go.mod"); err != nil {
 		return false, errors.New("run this command in the root directory of the repository")
 	}
-	if err := setEnvironment(); err != nil {
-		return false, err
-	}
 	packages, err := suite.Load(ctx, opt.patterns...)
 	if err != nil {
 		return false, err
 	}
-	jobs, fullOnly := plan(packages, opt)
+	if opt.resume {
+		if opt.seed, err = resumeSeed(opt.seed); err != nil {
+			return false, err
+		}
+	}
+	jobs, later := plan(packages, opt)
 	if len(jobs) == 0 {
-		return false, fmt.Errorf("no test is selected (%d matching tests run only with -full)", fullOnly)
+		return false, fmt.Errorf("no test is selected (%d matching tests run only with -extra or -full)", later)
 	}
 
 	start := time.Now()
 	fmt.Println("Building the tests.")
-	if err := errors.Join(os.RemoveAll(logDir), os.MkdirAll(logDir, 0o755), build(ctx, jobs)); err != nil {
+	if err := errors.Join(prepareLogDir(), build(ctx, jobs)); err != nil {
 		return false, err
 	}
-	r := newReport(os.Stdout, jobs, fullOnly)
+	r := newReport(os.Stdout, jobs, later)
+	done := r.add
+	if opt.resume {
+		if jobs, done, err = resume(ctx, jobs, r); err != nil {
+			return false, err
+		}
+	}
 	r.buildTime = time.Since(start)
 
 	start = time.Now()
 	fmt.Printf("Running %d tests with seed %d. Their output is kept in %s.\n", len(jobs), opt.seed, logDir)
-	schedule(ctx, jobs, opt.parallel, r.add)
+	schedule(ctx, jobs, opt.parallel, done)
 	r.testTime = time.Since(start)
 	r.summarize()
-	if ctx.Err() != nil {
+	switch {
+	case ctx.Err() != nil:
 		return false, errors.New("interrupted before all tests had run")
+	case len(r.failed()) > 0:
+		return false, nil
+	case opt.resume && opt.selectsAll():
+		return true, os.RemoveAll(resumeDir) // The run is complete, so the next one gets a new seed.
+	default:
+		return true, nil
 	}
-	return len(r.failed()) == 0, nil
+}
+
+// prepareLogDir deletes the logs of earlier runs, unless a full run is unfinished.
+func prepareLogDir() error {
+	if _, err := os.Stat(resumeDir); err != nil {
+		if err := os.RemoveAll(logDir); err != nil {
+			return err
+		}
+	}
+	return os.MkdirAll(logDir, 0o755)
 }
 
 // setEnvironment sets the variables that builds and tests inherit.
@@ -133,9 +114,9 @@ func setEnvironment() error {
 	return nil
 }
 
-// plan returns the jobs in the order in which they start, and the number of matching tests that the tier leaves out.
+// plan returns the jobs in the order in which they start, and the number of matching tests that only later tiers run.
 // Packages with long tests come first, so that short tests fill the end of the run.
-func plan(packages []*suite.Package, opt options) (jobs []*job, fullOnly int) {
+func plan(packages []*suite.Package, opt options) (jobs []*job, later int) {
 	weight := func(p *suite.Package) int {
 		if p.External() {
 			return 1000 + len(p.Tests)
@@ -145,19 +126,24 @@ func plan(packages []*suite.Package, opt options) (jobs []*job, fullOnly int) {
 	slices.SortStableFunc(packages, func(a, b *suite.Package) int { return weight(b) - weight(a) })
 	for _, p := range packages {
 		for _, t := range p.Tests {
-			switch {
-			case !opt.match.MatchString(t.Name):
-			case !t.In(opt.tier):
-				fullOnly++
-			default:
+			if !opt.match.MatchString(t.Name) {
+				continue
+			}
+			if t.FirstTier() > opt.tier {
+				later++
+			}
+			for _, mode := range p.Modes(t, opt.tier) {
+				if opt.race != nil && *opt.race != mode.Race {
+					continue
+				}
 				for i := range opt.count {
 					jobs = append(jobs, &job{
-						pkg: p, name: t.Name, race: opt.race && p.Race(t, opt.tier), tier: opt.tier, seed: opt.seed + uint64(i),
+						pkg: p, name: t.Name, short: mode.Short, race: mode.Race, tier: opt.tier, seed: opt.seed + uint64(i),
 						heavy: t.Directive == suite.Heavy, flags: opt.testFlags, hangLimit: opt.hangLimit,
 					})
 				}
 			}
 		}
 	}
-	return jobs, fullOnly
+	return jobs, later
 }

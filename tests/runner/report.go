@@ -19,15 +19,15 @@ const failureLines = 300
 // report prints results as they arrive, and the summary at the end.
 type report struct {
 	w         io.Writer
-	fullOnly  int            // number of tests that the tier leaves out
+	later     int            // number of tests that only later tiers run
 	remaining map[string]int // jobs without a result, by package
 	results   []result
 
 	buildTime, testTime time.Duration
 }
 
-func newReport(w io.Writer, jobs []*job, fullOnly int) *report {
-	r := &report{w: w, fullOnly: fullOnly, remaining: map[string]int{}}
+func newReport(w io.Writer, jobs []*job, later int) *report {
+	r := &report{w: w, later: later, remaining: map[string]int{}}
 	for _, j := range jobs {
 		r.remaining[j.pkg.Path]++
 	}
@@ -90,8 +90,8 @@ func (r *report) failed() []result {
 func (r *report) summarize() {
 	r.printSlowest()
 	skipped := r.printSkips()
-	if r.fullOnly > 0 {
-		r.printf("\n%d more tests run only in `make test-full`.\n", r.fullOnly)
+	if r.later > 0 {
+		r.printf("\n%d more tests run only in a later tier; see docs/testing.md.\n", r.later)
 	}
 	r.printf("\nBuilding took %v and testing took %v.\n", r.buildTime.Round(time.Second), r.testTime.Round(time.Second))
 	failed := r.failed()
@@ -125,10 +125,10 @@ func (r *report) printSkips() (skipped int) {
 	byReason := map[string][]string{}
 	for _, res := range r.results {
 		for _, s := range res.skips {
-			byReason[s.reason] = append(byReason[s.reason], res.pkg.Path+" "+s.test)
-			if s.test == res.name && res.err == nil {
-				skipped++
-			}
+			byReason[s.Reason] = append(byReason[s.Reason], res.pkg.Path+" "+s.Test)
+		}
+		if res.skipped() {
+			skipped++
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {

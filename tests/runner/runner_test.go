@@ -89,17 +89,32 @@ func TestPlan(t *testing.T) {
 		{Path: "tests/system", Tests: []suite.Test{{Name: "TestC"}}},
 	}
 	for args, want := range map[string][]string{
-		"":                                   {"-seed 1 -run '^TestC$' ./tests/system", "-seed 1 -run '^TestA$' ./intercept"},
-		"-full -seed 5 -run B -count 2":      {"-full -seed 5 -run '^TestB$' ./intercept", "-full -seed 6 -run '^TestB$' ./intercept"},
-		"-race=false -run A ./... -- -n=a;b": {"-race=false -seed 1 -run '^TestA$' ./intercept -- '-n=a;b'"},
+		"":                     {"-seed 1 -run '^TestC$' ./tests/system", "-seed 1 -run '^TestA$' ./intercept"},
+		"-extra":               {"-extra -race=true -seed 1 -run '^TestA$' ./intercept"},
+		"-race":                {"-extra -race=true -seed 1 -run '^TestA$' ./intercept"},
+		"-full -seed 5 -run A": {"-full -race=false -seed 5 -run '^TestA$' ./intercept", "-full -race=true -seed 5 -run '^TestA$' ./intercept"},
+		"-full -race=false -seed 5 -run B -count 2": {"-full -race=false -seed 5 -run '^TestB$' ./intercept", "-full -race=false -seed 6 -run '^TestB$' ./intercept"},
+		"-run A ./... -- -n=a;b":                    {"-seed 1 -run '^TestA$' ./intercept -- '-n=a;b'"},
 	} {
-		jobs, _ := plan(packages, parseFlags(strings.Fields(args)))
+		opt, err := parseFlags(strings.Fields(args))
+		if err != nil {
+			t.Fatal(err)
+		}
+		jobs, _ := plan(packages, opt)
 		var got []string
 		for _, j := range jobs {
 			got = append(got, strings.TrimPrefix(j.repeatCommand(), "go run ./tests/runner "))
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%q: got %q, want %q", args, got, want)
+		}
+	}
+}
+
+func TestContradictoryFlagsAreRefused(t *testing.T) {
+	for _, args := range []string{"-resume", "-extra -resume", "-full -extra", "-full -resume -seed 3"} {
+		if _, err := parseFlags(strings.Fields(args)); err == nil {
+			t.Errorf("%q is accepted", args)
 		}
 	}
 }

@@ -1,16 +1,19 @@
-// Package suite lists the tests of the module, and decides which of them run in each tier and with the race detector.
+// Package suite lists the tests of the module, and decides how each tier runs them.
 //
-// There are two tiers. The quick tier is `make test`: it passes -short, and uses the race detector for packages that
-// start goroutines. The full tier is `make test-full`: it runs every test at full length, and uses the race detector
-// for all packages except those that only drive other processes.
+//   - The quick tier is `make test`. It passes -short, and builds only Weir and its tests.
+//   - The extra tier is `make test-extra`, which CI runs after the quick tier. It passes -short too, and has the runs that need
+//     further builds: those with the race detector, with an S3 server, and with the clients of the next Debian release.
+//   - The full tier is `make test-full`. It runs every test at full length without the race detector, and with -short under it.
 //
-// A directive in the doc comment of a test changes how the test is run:
+// The race detector is used only for packages that start goroutines. A directive in the doc comment of a test changes how the
+// test is run:
 //
+//	//weir:extra           The test runs in the extra tier instead of the quick tier.
 //	//weir:full-only       The test runs only in the full tier.
 //	//weir:heavy           The test runs only in the full tier, and needs a processor of its own, usually for an emulated guest.
-//	//weir:race-full-only  The quick tier runs the test without the race detector.
-//	//weir:no-race         Neither tier runs the test with the race detector.
-//	//weir:race            Both tiers run the test with the race detector.
+//	//weir:race-full-only  Only the full tier runs the test with the race detector.
+//	//weir:no-race         No tier runs the test with the race detector.
+//	//weir:race            The extra tier and the full tier run the test with the race detector.
 //
 // Above the package clause of a test file, //weir:race-full-only applies to the whole package. Packages whose tests start
 // whole clusters or servers use it, and mark the tests that exercise concurrency with //weir:race.

@@ -30,12 +30,33 @@ func (p *Package) External() bool {
 	return ok && slices.Contains([]string{"system", "operator", "administrator", "browser", "lint", "packaged", "follow", "restore"}, name)
 }
 
-// Race reports whether a test of the package runs with the race detector in the tier.
-func (p *Package) Race(t Test, tier Tier) bool {
-	if p.External() || t.Directive == NoRace {
-		return false
+// Mode is one way to run a test.
+type Mode struct {
+	Short bool // with -short
+	Race  bool // with the race detector
+}
+
+// Modes returns the ways in which the tier runs a test of the package.
+func (p *Package) Modes(t Test, tier Tier) []Mode {
+	var modes []Mode
+	if tier == t.FirstTier() || tier == Full {
+		modes = append(modes, Mode{Short: tier != Full})
 	}
-	return tier == Full || t.Directive == Race || p.Concurrent && !p.RaceFullOnly && t.Directive != RaceFullOnly
+	if tier >= t.FirstTier() && p.race(t, tier) {
+		modes = append(modes, Mode{Short: true, Race: true})
+	}
+	return modes
+}
+
+func (p *Package) race(t Test, tier Tier) bool {
+	switch {
+	case tier == Quick || p.External() || t.Directive == NoRace || t.Directive == Heavy:
+		return false
+	case t.Directive == Race:
+		return true
+	default:
+		return p.Concurrent && (tier == Full || !p.RaceFullOnly && t.Directive != RaceFullOnly)
+	}
 }
 
 // listed is the part of the output of `go list` that Load reads.

@@ -11,9 +11,10 @@ import (
 // Tier selects how much of the suite runs.
 type Tier int
 
-// The tiers of `make test` and `make test-full`.
+// The tiers of `make test`, `make test-extra` and `make test-full`.
 const (
 	Quick Tier = iota
+	Extra
 	Full
 )
 
@@ -22,6 +23,7 @@ type Directive string
 
 // The directives.
 const (
+	ExtraTier    Directive = "//weir:extra"
 	FullOnly     Directive = "//weir:full-only"
 	Heavy        Directive = "//weir:heavy"
 	RaceFullOnly Directive = "//weir:race-full-only"
@@ -35,9 +37,16 @@ type Test struct {
 	Directive Directive // empty if the test has none
 }
 
-// In reports whether the test runs in the tier.
-func (t Test) In(tier Tier) bool {
-	return tier == Full || t.Directive != FullOnly && t.Directive != Heavy
+// FirstTier returns the first tier that runs the test.
+func (t Test) FirstTier() Tier {
+	switch t.Directive {
+	case FullOnly, Heavy:
+		return Full
+	case ExtraTier:
+		return Extra
+	default:
+		return Quick
+	}
 }
 
 // Tests returns the tests that a test file declares.
@@ -80,7 +89,7 @@ func directiveOf(fn *ast.FuncDecl) (Directive, error) {
 	for _, comment := range fn.Doc.List {
 		switch d := Directive(comment.Text); {
 		case !strings.HasPrefix(comment.Text, "//weir:"):
-		case !slices.Contains([]Directive{FullOnly, Heavy, RaceFullOnly, NoRace, Race}, d):
+		case !slices.Contains([]Directive{ExtraTier, FullOnly, Heavy, RaceFullOnly, NoRace, Race}, d):
 			return "", fmt.Errorf("%s has the unknown directive %s", fn.Name.Name, d)
 		case found != "":
 			return "", fmt.Errorf("%s has more than one directive", fn.Name.Name)

@@ -43,24 +43,30 @@ func ExampleF() {
 	}
 }
 
-func TestRace(t *testing.T) {
-	concurrent, sequential := &Package{Concurrent: true}, &Package{}
+func TestModes(t *testing.T) {
+	concurrent, cluster := &Package{Concurrent: true}, &Package{Concurrent: true, RaceFullOnly: true}
+	long, short, race := Mode{}, Mode{Short: true}, Mode{Short: true, Race: true}
+	type byTier [3][]Mode
 	for _, c := range []struct {
-		pkg         *Package
-		directive   Directive
-		quick, full bool
+		pkg       *Package
+		directive Directive
+		want      byTier
 	}{
-		{concurrent, "", true, true},
-		{concurrent, RaceFullOnly, false, true},
-		{concurrent, NoRace, false, false},
-		{&Package{Concurrent: true, RaceFullOnly: true}, "", false, true},
-		{&Package{Concurrent: true, RaceFullOnly: true}, Race, true, true},
-		{sequential, "", false, true},
-		{&Package{Path: "tests/system", Concurrent: true}, "", false, false},
+		{concurrent, "", byTier{{short}, {race}, {long, race}}},
+		{concurrent, RaceFullOnly, byTier{{short}, nil, {long, race}}},
+		{concurrent, NoRace, byTier{{short}, nil, {long}}},
+		{concurrent, ExtraTier, byTier{nil, {short, race}, {long, race}}},
+		{concurrent, FullOnly, byTier{nil, nil, {long, race}}},
+		{concurrent, Heavy, byTier{nil, nil, {long}}},
+		{cluster, "", byTier{{short}, nil, {long, race}}},
+		{cluster, Race, byTier{{short}, {race}, {long, race}}},
+		{&Package{}, "", byTier{{short}, nil, {long}}},
+		{&Package{Path: "tests/system", Concurrent: true}, ExtraTier, byTier{nil, {short}, {long}}},
 	} {
-		test := Test{Directive: c.directive}
-		if quick, full := c.pkg.Race(test, Quick), c.pkg.Race(test, Full); quick != c.quick || full != c.full {
-			t.Errorf("%+v with %q: quick %v, full %v", c.pkg, c.directive, quick, full)
+		for tier, want := range c.want {
+			if got := c.pkg.Modes(Test{Directive: c.directive}, Tier(tier)); !slices.Equal(got, want) {
+				t.Errorf("%+v with %q in tier %d: got %+v, want %+v", c.pkg, c.directive, tier, got, want)
+			}
 		}
 	}
 }

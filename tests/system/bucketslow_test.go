@@ -18,6 +18,8 @@ import (
 
 // TestBucketIsASlowDisk reads a point and a clone from a bucket that first answers "slow down" and then rejects the keys, for more attempts
 // than a node makes. Hosts must wait and then get the data. A waiting host blocks neither clone deletion nor daemon shutdown.
+//
+//weir:extra
 func TestBucketIsASlowDisk(t *testing.T) {
 	s := buckettest.StartServer(t)
 	ctx := testContext(t, 5*time.Minute)

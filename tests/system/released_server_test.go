@@ -51,6 +51,8 @@ func TestUpgradeProtectedServer(t *testing.T) {
 
 // TestReleasedServerAndBucket opens the data directory and the bucket that TestUpgradeProtectedServer has stored, and compares them
 // with the server's disks.
+//
+//weir:extra
 func TestReleasedServerAndBucket(t *testing.T) {
 	for _, release := range releasetest.Since("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {

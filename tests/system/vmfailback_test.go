@@ -112,8 +112,6 @@ func (s *failbackSites) refuseAndCancel(v *tinyVM, stale string) {
 
 // TestFailbackOfOneMachine fails a VM over without its plan, and returns it to an empty host. The first attempt is canceled when the
 // VM is already off.
-//
-//weir:full-only
 func TestFailbackOfOneMachine(t *testing.T) {
 	s := startFailbackSites(t, testContext(t, 20*time.Minute), nil)
 	web := s.addVM("web", "qcow2", 8<<20, textBlocks("web"))

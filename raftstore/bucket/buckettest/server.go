@@ -51,7 +51,7 @@ func StartServer(t testing.TB) *Server {
 	t.Helper()
 	binary := os.Getenv("WEIR_S3_SERVER")
 	if binary == "" {
-		testenv.Missing(t, "needs an S3 server in WEIR_S3_SERVER; `go run ./tests/runner` builds one")
+		testenv.Missing(t, "needs an S3 server in WEIR_S3_SERVER; `go run ./tests/runner -extra` builds one for the tests that are marked //weir:extra")
 	}
 	s := &Server{t: t, binary: binary, dir: t.TempDir()}
 	for _, d := range []string{s.folder(), s.path("meta")} {
