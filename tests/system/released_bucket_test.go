@@ -23,6 +23,8 @@ type sharedBucket struct {
 }
 
 // TestReleasedSharedBucket reads all snapshots with the data directory of a release, and with one that is recovered from its bucket alone.
+//
+//weir:extra
 func TestReleasedSharedBucket(t *testing.T) {
 	fixture := releasetest.Fixture[sharedBucket]{Name: "shared-bucket", Since: "0.4.0"}
 	fixture.Record(t, recordSharedBucket)
