@@ -90,17 +90,17 @@ lint: vet analyze ## run both, and check formatting, imports and docs
 unit: ## run the quick tier of the unit tests
 	$(RUNNER) $$($(GO) list ./... | grep -v -e /tests/system -e /tests/lint -e /tests/browser)
 
-system: ## the quick tier of the system tests: real clients, a Linux guest, crashes, a cluster
+system: ## the quick tier of the system tests: real binaries, real clients and crashes
 	$(RUNNER) ./tests/system
 
-browser: ## the quick tier of the tests in Chromium; screenshots are left in build/browser
-	$(RUNNER) ./tests/browser
+browser: ## one scenario in Chromium; screenshots are left in build/browser
+	$(RUNNER) -extra ./tests/browser
 
 test: packages ## install what is missing, and run go vet and the quick tier of all tests
 	$(MAKE) vet
 	$(RUNNER)
 
-test-extra: packages ## run the rest of CI: the other linters, the race detector, and the tests with an S3 server
+test-extra: packages ## run the rest of CI: the other linters, the race detector, Linux guests, the browser and S3
 	$(MAKE) analyze
 	$(RUNNER) -extra
 

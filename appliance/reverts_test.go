@@ -139,6 +139,8 @@ func revertUntilKilled(t *testing.T, order string) {
 
 // TestRevertIsKilled kills the process at each step of a two-volume revert. After a restart both volumes are unchanged or, once writing has
 // begun, both are reverted. No point ever holds another state.
+//
+//weir:extra
 func TestRevertIsKilled(t *testing.T) {
 	if order := os.Getenv(revertKill); order != "" {
 		revertUntilKilled(t, order)

@@ -170,6 +170,8 @@ func (w *writer) readsAsNamed(t *testing.T, n *Node, bad []bool) {
 
 // TestBucketSteps fails and stops a node at each step of storing, registering and deleting an object. Every point stays readable, and no
 // orphan remains in the bucket.
+//
+//weir:extra
 func TestBucketSteps(t *testing.T) {
 	t.Parallel()
 	for _, at := range []fault.Step{fault.BeforeObjectUpload, fault.AfterObjectUpload, fault.ObjectRegistered, fault.BeforeManifestUpload, fault.AfterManifestUpload, fault.BeforeObjectDelete, fault.AfterObjectDelete} {

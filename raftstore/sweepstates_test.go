@@ -169,6 +169,7 @@ func TestBulkPackDamageSweep(t *testing.T) {
 // TestEncryptedBucketDamageSweep damages the files of a real S3 server in which a lone node keeps its encrypted packs, keys and manifests.
 //
 //weir:extra
+//weir:no-race
 func TestEncryptedBucketDamageSweep(t *testing.T) {
 	runSweep(t, sweepJobs([]int{1}, "packs:", "keys:", "past:"), 12, func(t *testing.T, j sweepJob, seed uint64) *sweepCase {
 		server, c, key := buckettest.StartServer(t), newTestCluster(t), keystest.File(t, "1")

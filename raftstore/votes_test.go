@@ -35,6 +35,8 @@ func snapshotAll(t *testing.T, n *Node) {
 
 // TestLostPart deletes each part of one node's directory in turn, while a second node lacks the last point and the third reboots. That
 // point must end up on all nodes. If the damaged node voted under its old identity, the second could become the leader without the point.
+//
+//weir:extra
 func TestLostPart(t *testing.T) {
 	c := startRealCluster(t, 3)
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))

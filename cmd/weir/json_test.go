@@ -22,6 +22,7 @@ const jsonScript = "testdata/json/walk.txtar"
 // TestEveryCommandPrintsJSON runs each command that accepts --json against real daemons.
 //
 //weir:no-race
+//weir:extra
 func TestEveryCommandPrintsJSON(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "qemu-io")
 	p := scriptParams()

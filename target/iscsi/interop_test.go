@@ -186,6 +186,7 @@ func conformanceVolume(t *testing.T, blockSize int) (portal, second string) {
 // detector, where TestConformance512 runs a part of it instead.
 //
 //weir:no-race
+//weir:extra
 func TestConformance(t *testing.T) {
 	portal, second := conformanceVolume(t, 4096)
 	ran, failed, skips, out := conformance(t, "ALL", portal, second)

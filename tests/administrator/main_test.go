@@ -52,6 +52,7 @@ type totals struct{ operations, states, points, pauses, reasons int }
 
 const shortCount = 6
 
+//weir:extra
 func TestRandomAdministrator(t *testing.T) {
 	testenv.Need(t, "qemu-img", "qemu-io", "qemu-nbd")
 	wanted := regexp.MustCompile(*only)

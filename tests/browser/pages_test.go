@@ -20,6 +20,8 @@ import (
 const scenarioTimeout = 5 * time.Minute
 
 // A person logs in for the first time, makes a volume, attaches a host that writes, and watches how it is sent.
+//
+//weir:extra
 func TestVolume(t *testing.T) {
 	need(t, "fio")
 	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)

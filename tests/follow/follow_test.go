@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
+//weir:extra
 func TestProtectionFollowsMigration(t *testing.T) {
 	s := newSite(t)
 	s.weir(s.a.gateway, "snapshot", "schedule", "set", "nightly", "--group", "web", "--at", "02:00", "--expire", "14d")

@@ -139,7 +139,7 @@ func plan(packages []*suite.Package, opt options) (jobs []*job, later int) {
 				for i := range opt.count {
 					jobs = append(jobs, &job{
 						pkg: p, name: t.Name, short: mode.Short, race: mode.Race, tier: opt.tier, seed: opt.seed + uint64(i),
-						heavy: t.Directive == suite.Heavy, flags: opt.testFlags, hangLimit: opt.hangLimit,
+						heavy: t.Tier == suite.Heavy, flags: opt.testFlags, hangLimit: opt.hangLimit,
 					})
 				}
 			}

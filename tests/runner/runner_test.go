@@ -85,7 +85,7 @@ func startChildren(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	packages := []*suite.Package{
-		{Path: "intercept", Concurrent: true, Tests: []suite.Test{{Name: "TestA"}, {Name: "TestB", Directive: suite.FullOnly}}},
+		{Path: "intercept", Concurrent: true, Tests: []suite.Test{{Name: "TestA"}, {Name: "TestB", Tier: suite.FullOnly}}},
 		{Path: "tests/system", Tests: []suite.Test{{Name: "TestC"}}},
 	}
 	for args, want := range map[string][]string{

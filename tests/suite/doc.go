@@ -1,12 +1,12 @@
 // Package suite lists the tests of the module, and decides how each tier runs them.
 //
 //   - The quick tier is `make test`. It passes -short, and builds only Weir and its tests.
-//   - The extra tier is `make test-extra`, which CI runs after the quick tier. It passes -short too, and has the runs that need
-//     further builds: those with the race detector, with an S3 server, and with the clients of the next Debian release.
+//   - The extra tier is `make test-extra`, which CI runs after the quick tier. It passes -short too, and has the runs with the race
+//     detector, the tests that need an S3 server, and the slowest of the other tests.
 //   - The full tier is `make test-full`. It runs every test at full length without the race detector, and with -short under it.
 //
-// The race detector is used only for packages that start goroutines. A directive in the doc comment of a test changes how the
-// test is run:
+// The race detector is used only for packages that start goroutines. The doc comment of a test may have one directive for its
+// tier, and one for the race detector:
 //
 //	//weir:extra           The test runs in the extra tier instead of the quick tier.
 //	//weir:full-only       The test runs only in the full tier.

@@ -50,12 +50,12 @@ func (p *Package) Modes(t Test, tier Tier) []Mode {
 
 func (p *Package) race(t Test, tier Tier) bool {
 	switch {
-	case tier == Quick || p.External() || t.Directive == NoRace || t.Directive == Heavy:
+	case tier == Quick || p.External() || t.Race == NoRace || t.Tier == Heavy:
 		return false
-	case t.Directive == Race:
+	case t.Race == Race:
 		return true
 	default:
-		return p.Concurrent && (tier == Full || !p.RaceFullOnly && t.Directive != RaceFullOnly)
+		return p.Concurrent && (tier == Full || !p.RaceFullOnly && t.Race != RaceFullOnly)
 	}
 }
 

@@ -33,13 +33,14 @@ const (
 
 // Test is a top-level test, a fuzz test with its seed corpus, or an example with expected output.
 type Test struct {
-	Name      string
-	Directive Directive // empty if the test has none
+	Name string
+	Tier Directive // ExtraTier, FullOnly, Heavy or empty
+	Race Directive // RaceFullOnly, NoRace, Race or empty
 }
 
 // FirstTier returns the first tier that runs the test.
 func (t Test) FirstTier() Tier {
-	switch t.Directive {
+	switch t.Tier {
 	case FullOnly, Heavy:
 		return Full
 	case ExtraTier:
@@ -57,11 +58,11 @@ func Tests(file *ast.File) ([]Test, error) {
 		if !ok || !isTest(fn) {
 			continue
 		}
-		directive, err := directiveOf(fn)
+		test, err := parseTest(fn)
 		if err != nil {
 			return nil, err
 		}
-		tests = append(tests, Test{Name: fn.Name.Name, Directive: directive})
+		tests = append(tests, test)
 	}
 	for _, example := range doc.Examples(file) {
 		if example.Output != "" || example.EmptyOutput {
@@ -81,23 +82,30 @@ func isTest(fn *ast.FuncDecl) bool {
 	return fn.Recv == nil && name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz"))
 }
 
-func directiveOf(fn *ast.FuncDecl) (Directive, error) {
+func parseTest(fn *ast.FuncDecl) (Test, error) {
+	test := Test{Name: fn.Name.Name}
 	if fn.Doc == nil {
-		return "", nil
+		return test, nil
 	}
-	var found Directive
 	for _, comment := range fn.Doc.List {
-		switch d := Directive(comment.Text); {
-		case !strings.HasPrefix(comment.Text, "//weir:"):
-		case !slices.Contains([]Directive{ExtraTier, FullOnly, Heavy, RaceFullOnly, NoRace, Race}, d):
-			return "", fmt.Errorf("%s has the unknown directive %s", fn.Name.Name, d)
-		case found != "":
-			return "", fmt.Errorf("%s has more than one directive", fn.Name.Name)
-		default:
-			found = d
+		if !strings.HasPrefix(comment.Text, "//weir:") {
+			continue
 		}
+		var field *Directive
+		switch Directive(comment.Text) {
+		case ExtraTier, FullOnly, Heavy:
+			field = &test.Tier
+		case RaceFullOnly, NoRace, Race:
+			field = &test.Race
+		default:
+			return test, fmt.Errorf("%s has the unknown directive %s", test.Name, comment.Text)
+		}
+		if *field != "" {
+			return test, fmt.Errorf("%s has both %s and %s", test.Name, *field, comment.Text)
+		}
+		*field = Directive(comment.Text)
 	}
-	return found, nil
+	return test, nil
 }
 
 // startsGoroutines reports whether a file has a go statement, or calls a function that starts a goroutine, such as

@@ -25,6 +25,7 @@ func TestA(t *testing.T) {}
 // TestB is slow.
 //
 //weir:full-only
+//weir:no-race
 func TestB(t *testing.T) {}
 func (x) TestMethod() {}
 func FuzzC(f *testing.F) {}
@@ -33,10 +34,10 @@ func ExampleE() {}
 func ExampleF() {
 	// Output: f
 }`))
-	if want := []Test{{"TestA", ""}, {"TestB", FullOnly}, {"FuzzC", ""}, {"ExampleF", ""}}; err != nil || !slices.Equal(got, want) {
+	if want := []Test{{Name: "TestA"}, {"TestB", FullOnly, NoRace}, {Name: "FuzzC"}, {Name: "ExampleF"}}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
-	for _, directives := range []string{"//weir:full\n", "//weir:full-only\n//weir:no-race\n"} {
+	for _, directives := range []string{"//weir:full\n", "//weir:full-only\n//weir:extra\n"} {
 		if _, err := Tests(parse(t, directives+"func TestA(t *testing.T) {}")); err == nil {
 			t.Errorf("%q is accepted", directives)
 		}
@@ -63,8 +64,12 @@ func TestModes(t *testing.T) {
 		{&Package{}, "", byTier{{short}, nil, {long}}},
 		{&Package{Path: "tests/system", Concurrent: true}, ExtraTier, byTier{nil, {short}, {long}}},
 	} {
+		tests, err := Tests(parse(t, string(c.directive)+"\nfunc TestA(t *testing.T) {}"))
+		if err != nil {
+			t.Fatal(err)
+		}
 		for tier, want := range c.want {
-			if got := c.pkg.Modes(Test{Directive: c.directive}, Tier(tier)); !slices.Equal(got, want) {
+			if got := c.pkg.Modes(tests[0], Tier(tier)); !slices.Equal(got, want) {
 				t.Errorf("%+v with %q in tier %d: got %+v, want %+v", c.pkg, c.directive, tier, got, want)
 			}
 		}

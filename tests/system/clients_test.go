@@ -46,6 +46,8 @@ func sampleImage(t *testing.T, size int64) string {
 }
 
 // Third-party clients discover, read and write volumes through both frontends, and the standby disks receive the writes.
+//
+//weir:extra
 func TestForeignClients(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	dir := t.TempDir()

@@ -134,6 +134,8 @@ func (c *cluster) leader(t *testing.T, ctx context.Context) string {
 
 // Three providers lose their leader and then a follower while hosts write. Hosts notice nothing, every committed point survives, and the
 // standby disks on the nodes catch up with the volumes (guarantees G4, G10).
+//
+//weir:extra
 func TestCluster(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 4*time.Minute+time.Duration(*clusterRounds)*time.Minute)

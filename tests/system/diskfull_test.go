@@ -124,6 +124,8 @@ func (f *filling) check(what string) {
 
 // When the disk under the base is full, writes wait and then fail with ENOSPC, and reads still work. The same process resumes once there is
 // space. Acknowledged writes survive, also after a kill -9 on the full disk.
+//
+//weir:extra
 func TestFullDiskOfBase(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, testContext(t, time.Minute))

@@ -12,6 +12,8 @@ import (
 )
 
 // TestDrill boots a Linux guest from a clone. It gets its address from the drill's switch, and passes a check of each kind.
+//
+//weir:extra
 func TestDrill(t *testing.T) {
 	testenv.Need(t, guest.DiskTools...)
 	s := startDrillSites(t, testContext(t, 5*time.Minute))

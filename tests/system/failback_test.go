@@ -18,6 +18,8 @@ import (
 
 // TestFailback migrates a volume to a disk, writes to the disk without Weir, serves it from a second gateway, and fails back to the first.
 // Only differences are transferred in each direction, and a block that was corrupted at the source meanwhile is detected.
+//
+//weir:extra
 func TestFailback(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:64M")

@@ -20,6 +20,8 @@ var guestScript string
 
 // A Linux kernel attaches one volume over iSCSI and one over NBD, and uses them with ext4 and XFS. Afterwards the standby disks hold the
 // same files.
+//
+//weir:extra
 func TestLinuxKernel(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64", "iscsid", "nbd-client", "mkfs.ext4", "mkfs.xfs", "sqlite3", "busybox")
 	testenv.NeedRoot(t, "mount file systems")

@@ -208,6 +208,8 @@ func (h *countingHost) awaitWrites() {
 }
 
 // The commands of the guide set up a pair under a writing host. The host then survives a switch, a killed primary and a stopped one.
+//
+//weir:extra
 func TestGuidePair(t *testing.T) {
 	s := newTwoGateways(t)
 	if s == nil {

@@ -44,6 +44,8 @@ func nbdkit(t *testing.T, args ...string) string {
 }
 
 // Imports from third-party images and servers preserve the content, and holes are not fetched.
+//
+//weir:extra
 func TestImport(t *testing.T) {
 	testenv.Need(t, "qemu-img", "qemu-nbd", "nbdkit")
 	ctx := testContext(t, 4*time.Minute)

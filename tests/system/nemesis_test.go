@@ -71,6 +71,8 @@ var faults = []fault{
 // before it, and points are in time order. In the end gateway, providers and disks are equal (guarantees G1 to G5, G9). As root the test
 // runs three nodes and then five, each in its own network namespace. Otherwise it runs three, with no disk faults and only the network
 // faults that a proxy can inject. A round fails if its fault had no observed effect.
+//
+//weir:extra
 func TestNemesis(t *testing.T) {
 	five := []string{"p1", "p2", "p3", "p4", "p5"}
 	net := harness.InHub(five...)
@@ -98,8 +100,9 @@ func TestNemesis(t *testing.T) {
 	done := map[string]int{}
 	defer func() { t.Logf("harm done: %v", done) }()
 	whole := t.Run("three", func(t *testing.T) { nemesisRun(t, rng, net, five[:3], few, done) })
-	if whole && len(many) > 0 {
-		t.Run("five", func(t *testing.T) { nemesisRun(t, rng, net, five, many, done) })
+	// Two clusters share these rounds, because a node that has lost its data copies a point for each earlier round.
+	for part := range slices.Chunk(many, max(1, (len(many)+1)/2)) {
+		whole = whole && t.Run("five", func(t *testing.T) { nemesisRun(t, rng, net, five, part, done) })
 	}
 }
 

@@ -163,6 +163,8 @@ func (r *pairRound) stallResync() {
 // TestPair sets up a pair while a host writes over NBD and iSCSI, and then injects one fault per round. The host sees no error, no
 // acknowledged write is lost, and no read returns old data. After each repair the two data directories become equal. In the end the
 // provider has the same data, without a resync, and the pair is removed.
+//
+//weir:extra
 func TestPair(t *testing.T) {
 	r := newPairRig(t, pairHostFlags...)
 	if r == nil {

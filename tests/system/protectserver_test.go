@@ -14,6 +14,8 @@ import (
 )
 
 // A server that keeps writing is protected with the command that the gateway prints. Stopping the protection removes the agent.
+//
+//weir:extra
 func TestProtectServer(t *testing.T) {
 	r := newServerRig(t, guest.Default, upSpec(t), "1s")
 	r.boot()

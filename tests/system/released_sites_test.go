@@ -16,6 +16,8 @@ import (
 
 // TestReleasedSites opens a node and a gateway of release 0.3.0. They have clones, bulk packs, standby disks, a plan with a drill, and a
 // protected VM whose last write is in no round yet.
+//
+//weir:extra
 func TestReleasedSites(t *testing.T) {
 	s := unpackSites(t, "0.3.0", "/tmp/compat3")
 	if s == nil {

@@ -18,6 +18,8 @@ import (
 
 // Writes that bypass the change tracking are found and repaired by weir verify, and by a cutover. In between, the protection is
 // paused, and a disk shrinks.
+//
+//weir:extra
 func TestCopyIsComparedWithTheMachine(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s, m := startRoundSite(t, ctx), newSimulatedMachine("first", 2<<20)

@@ -187,6 +187,8 @@ func (s *roundSite) awaitStandby() {
 }
 
 // Faults in the middle of rounds never lead to a point or a standby disk that mixes two moments, and do not cost a comparison.
+//
+//weir:extra
 func TestRoundsUnderFaults(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	s, m := startRoundSite(t, ctx), newSimulatedMachine("first", 1<<20)

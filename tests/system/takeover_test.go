@@ -113,6 +113,8 @@ func work(t *testing.T, ctx context.Context, h *stamp.History, d *harness.Daemon
 // TestTakeover pauses a busy gateway and gives its group to a second one. When the first resumes, it stops acknowledging writes,
 // keeps its unsent data, and can be restored from the second. Then each gateway's content is made authoritative in turn, and one
 // gateway loses its data directory (guarantees G3 and G5).
+//
+//weir:extra
 func TestTakeover(t *testing.T) {
 	rng := newRand(t)
 	ctx := testContext(t, 5*time.Minute)

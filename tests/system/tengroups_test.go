@@ -32,6 +32,8 @@ const (
 // Ten groups receive writes. In each round, concurrently, two volumes move, one group is cut over, one is reverted, and two get a common
 // point, while the gateway, the provider or neither is killed. No acknowledged write is lost, points are prefixes of their volumes' writes,
 // standby disks catch up, and no host is affected by an operation on another group (G1 to G3, G20 to G23).
+//
+//weir:extra
 func TestTenGroups(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute+time.Duration(*groupRounds)*time.Minute)
 	f := &fleet{t: t, ctx: ctx, rng: newRand(t), seen: map[string]uint64{}}

@@ -179,6 +179,8 @@ func compareTrees(t *testing.T, how string, got, want map[string]string) {
 
 // TestRestoredTreeEqualsOriginal fills real file systems through the kernel, and restores them from their images onto XFS, both with
 // Extract and with GNU tar.
+//
+//weir:extra
 func TestRestoredTreeEqualsOriginal(t *testing.T) {
 	testenv.Need(t, "tar")
 	targetImage := fstest.Empty(t, 400<<20)

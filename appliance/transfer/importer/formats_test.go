@@ -110,6 +110,8 @@ func zstdOf(w io.Writer, content []byte) error {
 }
 
 // TestArchives imports disks from the common kinds of archives. The file names do not reveal the format.
+//
+//weir:extra
 func TestArchives(t *testing.T) {
 	disk, path := plainDisk(t)
 	vmdk := filepath.Join(t.TempDir(), "x")

@@ -48,6 +48,8 @@ func manyPoints(t *testing.T, volumes, points int) (*meta.State, ident.GroupID) 
 }
 
 // TestPointsComeInPages lists groups with many points. Each page must be bounded, and the pages together must hold all points.
+//
+//weir:extra
 func TestPointsComeInPages(t *testing.T) {
 	for _, c := range []struct{ volumes, points int }{{256, 800}, {1, 30_000}} {
 		st, g := manyPoints(t, c.volumes, c.points)
