@@ -46,7 +46,7 @@ type Gate struct {
 
 	mu      sync.Mutex
 	running []*claim
-	watched []func() []Op
+	watched []source
 	closed  bool
 }
 
@@ -56,15 +56,29 @@ type claim struct {
 	cancel context.CancelCauseFunc
 }
 
+// source reports operations from stored state.
+type source struct {
+	unfinished func() []Op
+	shown      bool // InProgress may call it
+}
+
 // New returns an open gate. The group's name appears in refusals.
 func New(group string) *Gate { return &Gate{group: group} }
 
 // Watch adds a source of operations that are in progress according to stored state. Such state must be set while the operation that
 // causes it is still running, so that there is no moment at which neither is visible. unfinished is called without the gate's lock.
-func (g *Gate) Watch(unfinished func() []Op) {
+func (g *Gate) Watch(unfinished func() []Op) { g.watch(source{unfinished: unfinished}) }
+
+// WatchAndShow is like Watch, and InProgress reports the operations too. unfinished must take no lock that is held during a write,
+// because the status must answer while a pair is on hold.
+func (g *Gate) WatchAndShow(unfinished func() []Op) {
+	g.watch(source{unfinished: unfinished, shown: true})
+}
+
+func (g *Gate) watch(s source) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.watched = append(g.watched, unfinished)
+	g.watched = append(g.watched, s)
 }
 
 // Begin starts op, or refuses it with api.ErrConflict if the conflict table says so, or with api.ErrUnavailable after Close.
@@ -131,18 +145,21 @@ func (g *Gate) checkRunningLocked(op Op) error {
 }
 
 func (g *Gate) checkStored(op Op) error {
-	if other, found := g.findStored(op.blockedBy); found {
+	if other, found := g.findStored(op.blockedBy, false); found {
 		return other.Refusal(g.group)
 	}
 	return nil
 }
 
-func (g *Gate) findStored(match func(Op) bool) (Op, bool) {
+func (g *Gate) findStored(match func(Op) bool, shownOnly bool) (Op, bool) {
 	g.mu.Lock()
 	watched := g.watched
 	g.mu.Unlock()
-	for _, unfinished := range watched {
-		for _, op := range unfinished() {
+	for _, s := range watched {
+		if shownOnly && !s.shown {
+			continue
+		}
+		for _, op := range s.unfinished() {
 			if match(op) {
 				return op, true
 			}
@@ -160,13 +177,13 @@ func (g *Gate) Running(subject string, kinds ...Kind) (Op, bool) {
 	return g.findRunning(func(op Op) bool { return op.Subject == subject && slices.Contains(kinds, op.Kind) })
 }
 
-// InProgress returns an operation of one of the kinds. It prefers a running one to one that is only in stored state.
+// InProgress returns an operation of one of the kinds. It prefers a running one to one that a source of WatchAndShow reports.
 func (g *Gate) InProgress(kinds ...Kind) (Op, bool) {
 	match := func(op Op) bool { return slices.Contains(kinds, op.Kind) }
 	if op, found := g.findRunning(match); found {
 		return op, true
 	}
-	return g.findStored(match)
+	return g.findStored(match, true)
 }
 
 func (g *Gate) findRunning(match func(Op) bool) (Op, bool) {

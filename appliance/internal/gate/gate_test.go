@@ -62,7 +62,7 @@ func checkPair(t *testing.T, op, other Op, stored, refused bool) {
 	var endOther func()
 	if stored {
 		state := []Op{other}
-		g.Watch(func() []Op { return state })
+		g.WatchAndShow(func() []Op { return state })
 		endOther = func() { state = nil }
 	} else {
 		_, endOther, _ = g.Begin(t.Context(), other)
@@ -106,5 +106,16 @@ func TestCloseStopsLongOperations(t *testing.T) {
 	}
 	if _, _, err := g.Begin(t.Context(), Op{Kind: Import}); !errors.Is(err, api.ErrUnavailable) {
 		t.Errorf("after Close: %v", err)
+	}
+}
+
+func TestInProgressCallsNoSourceThatMayBlock(t *testing.T) {
+	g := New("shop")
+	g.Watch(func() []Op { return []Op{{Kind: ActiveMigration}} })
+	if op, found := g.InProgress(ActiveMigration); found {
+		t.Errorf("InProgress has found %+v through Watch", op)
+	}
+	if err := g.Check(Op{Kind: DeleteGroup}); !errors.Is(err, api.ErrConflict) {
+		t.Errorf("deleting the group during its migration: %v, want a conflict", err)
 	}
 }

@@ -39,11 +39,10 @@ type Gateway struct {
 func New(groups *group.Set, shared *group.Shared) *Gateway {
 	gw := &Gateway{shared: shared, proc: shared.Proc, cluster: shared.Cluster, groups: groups}
 	shared.Owner = gw
-	gw.Watch(groups.UnfinishedMoves)
 	return gw
 }
 
-// Watch has the gate of every group watch operations whose records are kept outside the group. It must be called before Start.
+// Watch passes operations whose records are kept outside the groups to Gate.WatchAndShow of every group. It must be called before Start.
 func (gw *Gateway) Watch(unfinished ...func(*group.Group) []gate.Op) {
 	gw.watched = append(gw.watched, unfinished...)
 }
@@ -118,8 +117,9 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	daemon.InParallel(len(entries), func(i int) {
 		g := groups[i]
 		if errs[i] == nil {
+			g.Gate.Watch(func() []gate.Op { return gw.groups.UnfinishedMoves(g) })
 			for _, unfinished := range gw.watched {
-				g.Gate.Watch(func() []gate.Op { return unfinished(g) })
+				g.Gate.WatchAndShow(func() []gate.Op { return unfinished(g) })
 			}
 			errs[i] = protection.Resume(g)
 		}
