@@ -39,6 +39,8 @@ func TestCutoverComparesStates(t *testing.T) {
 
 // TestHostsWaitForLittle cuts a group over while a host writes faster than the link can send. The backlog is sent while the host is
 // throttled, so that only a small part of it remains when writes are held.
+//
+//weir:extra
 func TestHostsWaitForLittle(t *testing.T) {
 	conf := testConfig(t)
 	conf.Volumes = []config.Volume{{Name: "v", Size: 64 << 20, BlockSize: 4096}}

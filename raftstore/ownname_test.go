@@ -104,6 +104,7 @@ func TestLostIdentity(t *testing.T) {
 // A single node refuses to start until it is recovered.
 //
 //weir:no-race
+//weir:extra
 func TestChangedIdentityInRaftLog(t *testing.T) {
 	for field, change := range map[string]func(*consensus.DirIdentity){
 		"cluster": func(f *consensus.DirIdentity) { f.Cluster.UUID = ident.NewUUID() },

@@ -22,6 +22,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"weir": main})
 }
 
+//weir:extra
 func TestScripts(t *testing.T) {
 	p := scriptParams()
 	p.Dir = "testdata"

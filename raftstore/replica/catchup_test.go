@@ -230,6 +230,8 @@ func TestCopyTellsWhatItNeeds(t *testing.T) {
 
 // TestCopyOfAnyHistory copies some points of random histories, from peers that list few changes at a time or no longer have the node's
 // newest point.
+//
+//weir:extra
 func TestCopyOfAnyHistory(t *testing.T) {
 	for seed := range uint64(24) {
 		testenv.Progress(t, "history %d", seed)

@@ -30,6 +30,8 @@ func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Locat
 
 // TestStoredIsNamed encodes content of which the provider already stores parts. The packs decode normally, and their deduplicated ranges
 // refer to that content at the reported locations.
+//
+//weir:extra
 func TestStoredIsNamed(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 1))

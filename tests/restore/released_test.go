@@ -25,6 +25,8 @@ type interruptedRestore struct {
 func (c disks) hashes() [2]string { return [2]string{releasetest.Hash(c[0]), releasetest.Hash(c[1])} }
 
 // TestReleasedRestore finishes a restore that a release has left half-written, and then undoes it.
+//
+//weir:extra
 func TestReleasedRestore(t *testing.T) {
 	fixture := releasetest.Fixture[interruptedRestore]{Name: "restore", Since: "0.4.0"}
 	fixture.Record(t, recordInterruptedRestore)

@@ -57,7 +57,7 @@ func parseFlags(args []string) (options, error) {
 		return err
 	})
 	flags.IntVar(&opt.count, "count", 1, "run each test this many times, with consecutive seeds")
-	flags.IntVar(&opt.parallel, "parallel", 5*runtime.GOMAXPROCS(0), "run at most this many tests at once")
+	flags.IntVar(&opt.parallel, "parallel", 8*runtime.GOMAXPROCS(0), "run at most this many tests at once")
 	flags.DurationVar(&opt.hangLimit, "hang-limit", 170*time.Second, "end a test that makes no progress for this long")
 	_ = flags.Parse(args) // It exits on an error.
 	if opt.patterns = flags.Args(); len(opt.patterns) == 0 {

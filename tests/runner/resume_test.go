@@ -33,6 +33,8 @@ func TestProduct(t *testing.T) { record.Run(t) }`,
 	"bin/product": "first build",
 }
 
+//weir:extra
+//weir:no-race
 func TestResumeRepeatsOnlyWhatAChangeCanAffect(t *testing.T) {
 	runs := filepath.Join(t.TempDir(), "runs")
 	t.Chdir(t.TempDir())

@@ -107,7 +107,7 @@ func schedule(ctx context.Context, jobs []*job, limit int, done func(result)) {
 // nextSlots returns how many slots should be filled, given the share of processor time that was idle.
 func nextSlots(slots, running int, idle float64) int {
 	switch {
-	case idle > 0.15:
+	case idle > 0.08:
 		return running + 1
 	case idle < 0.03:
 		return slots - 1

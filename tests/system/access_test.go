@@ -289,6 +289,8 @@ func inClear(t *testing.T, d *harness.Daemon, secret string) {
 }
 
 // A second writer is refused at either frontend, and the advice in the error message works.
+//
+//weir:extra
 func TestSecondWriterIsTold(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 3*time.Minute)

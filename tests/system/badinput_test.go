@@ -17,6 +17,8 @@ import (
 )
 
 // No input on any port crashes the process, makes it use much memory, or disturbs other clients (guarantee G11).
+//
+//weir:extra
 func TestBadInput(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	// The bad input addresses v, and a corrupted request may still be a valid write to it. The other volume must not change.

@@ -135,6 +135,7 @@ func TestCertificatesRenewThemselves(t *testing.T) {
 	}
 }
 
+//weir:extra
 func TestGuideCertificates(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	e := startEnrolled(t, ctx, "p1", "p2")

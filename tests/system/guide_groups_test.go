@@ -11,6 +11,8 @@ import (
 
 // TestGuideGroups follows groups.md. One group moves to another gateway and back, while hosts of the other groups at both gateways stay
 // connected.
+//
+//weir:extra
 func TestGuideGroups(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 4*time.Minute)

@@ -70,6 +70,8 @@ func (s lockSite) thinnedTo(most int) {
 
 // TestGuideLocks follows locks.md. Between the steps, the gateway tries to destroy points, both clocks jump past the lock's expiry, and the
 // node loses its Raft directory.
+//
+//weir:extra
 func TestGuideLocks(t *testing.T) {
 	s := startLockSite(t)
 	good, node := s.write(1), s.nodes["p1"]
@@ -120,6 +122,8 @@ func TestGuideLocks(t *testing.T) {
 
 // TestGuideRetention follows the Retention section of points.md. Then three hours pass, and the gateway's clock alone jumps many hours
 // forwards and backwards.
+//
+//weir:extra
 func TestGuideRetention(t *testing.T) {
 	s := startLockSite(t)
 	s.write(1)

@@ -65,6 +65,8 @@ const webDomain = `<domain type='kvm'>
 
 // TestGuideMachines follows machines.md. Definitions that are set while the provider is down reach the right points, also across a crash
 // of the gateway, and they survive a revert and the loss of Raft's state.
+//
+//weir:extra
 func TestGuideMachines(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "machines.md")
@@ -114,6 +116,8 @@ func TestGuideMachines(t *testing.T) {
 
 // TestGuideFailoverEarlier follows site-lost.md and return.md. The machine comes back with the content and the hardware of the chosen
 // point, and with what it has written since.
+//
+//weir:extra
 func TestGuideFailoverEarlier(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startMoveSites(t, ctx, "../runbooks/site-lost.md", "Fail over to an earlier point")

@@ -56,6 +56,8 @@ func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 }
 
 // TestGuideFailover follows site-lost.md and return.md. The old gateway returns while the server runs on its disk: it is fenced, and leaves that disk alone.
+//
+//weir:extra
 func TestGuideFailover(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startMoveSites(t, ctx, "../runbooks/site-lost.md", "Fail over without a plan")
@@ -93,6 +95,8 @@ func TestGuideFailover(t *testing.T) {
 }
 
 // TestGuideMoveAndBack follows moving.md and return.md. What the trial writes reaches neither the source nor the disk.
+//
+//weir:extra
 func TestGuideMoveAndBack(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	s := startMoveSites(t, ctx, "moving.md")

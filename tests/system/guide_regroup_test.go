@@ -11,6 +11,8 @@ import (
 )
 
 // TestGuideRegroup follows the sections of groups.md on moving a volume and on a common point of two groups.
+//
+//weir:extra
 func TestGuideRegroup(t *testing.T) {
 	testenv.Need(t, "qemu-io")
 	ctx := testContext(t, 3*time.Minute)

@@ -15,6 +15,8 @@ import (
 )
 
 // TestGuideRevert follows revert.md: a deleted directory is restored in the volume and on its standby disk.
+//
+//weir:extra
 func TestGuideRevert(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "debugfs", "nbdcopy", "qemu-img")
 	ctx := testContext(t, 5*time.Minute)

@@ -211,6 +211,8 @@ func noImport(ctx context.Context, d *harness.Daemon) error {
 }
 
 // With --trim, a deleted file's data is not replicated, and the file system on the standby disk is intact.
+//
+//weir:extra
 func TestImportTrims(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "debugfs", "e2fsck")
 	ctx := testContext(t, 4*time.Minute)

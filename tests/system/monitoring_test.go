@@ -36,6 +36,8 @@ var mayBeEmpty = map[string]string{"weir_lag_objective_seconds": "nobody has set
 
 // Debian's Prometheus scrapes a running system, finds samples for every dashboard query, loads every rule, and fires the alert that relays
 // Weir's own alerts. The scraped metrics match docs/metrics.md.
+//
+//weir:extra
 func TestPrometheus(t *testing.T) {
 	testenv.Need(t, "prometheus", "fio")
 	ctx := testContext(t, 4*time.Minute)

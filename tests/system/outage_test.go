@@ -13,6 +13,8 @@ import (
 )
 
 // TestGuideOutage follows the page about a standby site that is gone. Meanwhile the write log overflows and the gateway is killed.
+//
+//weir:extra
 func TestGuideOutage(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "qemu-io")

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	pairRounds = flag.Int("pair-rounds", 0, "rounds of TestPair, each with one fault; 0: three in the quick tier, otherwise one for each fault")
+	pairRounds = flag.Int("pair-rounds", 0, "rounds of TestPair, each with one fault; 0: three with -short, otherwise one for each fault")
 	pairOnly   = flag.String("pair-only", "", "inject only the faults of TestPair whose name contains this text")
 )
 
@@ -44,7 +44,7 @@ const (
 	partnerLost       = "loss of the secondary or the link"
 )
 
-// The quick tier runs the first three.
+// With -short, the first three run.
 var pairFaults = []pairFault{
 	{"the primary loses power", unplannedTakeover, func(r *pairRound) { r.powerOff(r.primary) }},
 	{"the primary freezes", unplannedTakeover, func(r *pairRound) {

@@ -39,6 +39,8 @@ func recipe(t *testing.T, d *harness.Daemon, volume, on string) []string {
 
 // QEMU starts with the printed options over TCP, over TLS with Weir's generated certificates, and over a Unix socket whose path contains
 // shell metacharacters.
+//
+//weir:extra
 func TestPrintedOptionsOfQEMU(t *testing.T) {
 	testenv.Need(t, "qemu-system-x86_64")
 	ctx := testContext(t, 5*time.Minute)

@@ -24,6 +24,8 @@ type heldFailback struct {
 }
 
 // TestReleasedFailback completes a failback that a release has authorized and held.
+//
+//weir:extra
 func TestReleasedFailback(t *testing.T) {
 	fixture := releasetest.Fixture[heldFailback]{Name: "failback", Since: "0.4.0"}
 	fixture.Record(t, recordHeldFailback)

@@ -65,6 +65,8 @@ func TestUpgradePair(t *testing.T) {
 }
 
 // TestReleasedPair opens the directories that TestUpgradePair has stored. Both gateways were killed with a write still unsent.
+//
+//weir:extra
 func TestReleasedPair(t *testing.T) {
 	for _, release := range releasetest.Since("0.3.0") {
 		t.Run(release.Version, func(t *testing.T) {

@@ -49,6 +49,8 @@ func TestReleasedSites(t *testing.T) {
 
 // TestReleasedMachines opens a node and a gateway of release 0.4.0, whose groups share blocks. The VM mail is failed over. The VM app has
 // no local copy, an unsent round, and a later write.
+//
+//weir:extra
 func TestReleasedMachines(t *testing.T) {
 	s := unpackSites(t, "0.4.0", "/tmp/compat4")
 	if s == nil {

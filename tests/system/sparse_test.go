@@ -49,6 +49,7 @@ func TestVerifyOfASparseDisk(t *testing.T) {
 	}
 }
 
+//weir:extra
 func TestRestoreOfASparseVolume(t *testing.T) {
 	ctx := testContext(t, 10*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:8T")

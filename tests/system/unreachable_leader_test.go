@@ -13,6 +13,8 @@ import (
 
 // A leader that accepts no connections keeps its majority through the connections that it opens. The gateway must name that cause.
 // A report of a lost majority would lead the operator to recover a healthy cluster.
+//
+//weir:extra
 func TestUnreachableLeader(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	c := &cluster{dir: t.TempDir(), names: nodeNames, proxies: map[string]*harness.Proxy{}}

@@ -13,6 +13,8 @@ import (
 const tens = 100
 
 // TestFields limits the cost of metadata changes, with a margin for inodes that a slow machine writes back in between.
+//
+//weir:extra
 func TestFields(t *testing.T) {
 	most := map[string][2]int64{"ext4": {1500, 30}, "xfs": {2500, 40}} // one file; each of many
 	of := map[string][]Field{}

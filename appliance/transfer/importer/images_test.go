@@ -56,6 +56,8 @@ func (s sample) refused(t *testing.T, name, says string) {
 }
 
 // TestImages imports each format that QEMU writes: alone, in a tar archive, compressed, and truncated.
+//
+//weir:extra
 func TestImages(t *testing.T) {
 	for _, format := range []string{"qcow2", "qcow2 -c", "qcow2 -o preallocation=metadata", "qcow", "qed", "vdi", "parallels", "vhdx -o block_size=1M", "vmdk",
 		"vmdk -o subformat=streamOptimized", "vpc -o force_size=on", "vpc -o force_size=on,subformat=fixed"} {
