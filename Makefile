@@ -84,7 +84,7 @@ analyze: ## run staticcheck on all code, tests included, and look for dead code
 	$(TOOL_GC) $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) tests/lint/deadcode.sh
 
-lint: vet analyze ## run both, and check formatting, imports and docs
+lint: vet analyze ## run vet and analyze, and check formatting, imports and docs
 	$(GO) test -count=1 ./tests/lint
 
 unit: ## run the quick tier of the unit tests

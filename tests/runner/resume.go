@@ -16,7 +16,7 @@ import (
 // resumeDir holds the state of an unfinished full run: its seed, and one file for each pass, named after the job's key.
 const resumeDir = "build/test/resume"
 
-// resumeSeed returns the seed of the unfinished run. If there is none, it starts a run with the given seed.
+// resumeSeed returns the seed of the unfinished run. If there is none, it deletes the old logs and starts a run with the given seed.
 func resumeSeed(seed uint64) (uint64, error) {
 	file := filepath.Join(resumeDir, "seed")
 	text, err := os.ReadFile(file)
