@@ -22,6 +22,9 @@ const LevelReferences = 9
 // LevelInventory is the first feature level with records of machines and hosts.
 const LevelInventory = 10
 
+// LevelHistory is the first feature level with a minimum retention for all groups.
+const LevelHistory = 11
+
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
 // commands without asking the members, even while one is unreachable.
 type Upgrade struct {
