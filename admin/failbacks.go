@@ -13,7 +13,7 @@ type FailbackRuns interface {
 	FailbackRuns(ctx context.Context) ([]api.FailbackRun, error)
 	// RequestFailback can be repeated.
 	RequestFailback(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error)
-	// CancelFailback returns api.ErrConflict after the switch.
+	// CancelFailback returns api.ErrConflict after the switch, unless a machine cannot start at home.
 	CancelFailback(ctx context.Context, in api.FailbackCancel) (api.FailbackRun, error)
 }
 

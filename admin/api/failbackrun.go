@@ -65,10 +65,17 @@ type FailbackRequest struct {
 
 	Authorize string `json:"authorize,omitempty" doc:"at a gateway: the field confirmation of an earlier reply; absent: only list the effects"`
 	Libvirt   string `json:"libvirt,omitempty" doc:"at a gateway that has never protected the machines: the URI of libvirt; absent: qemu:///system"`
-	Dir       string `json:"dir,omitempty" doc:"at a gateway: the directory for the images of VMs that this host does not have"`
+	Dir       string `json:"dir,omitempty" doc:"at a gateway: the directory for new images and for saved blocks"`
+	Reclaim   string `json:"reclaim,omitempty" enum:"release,undo" doc:"at a home gateway, after a cancellation or the loss of the standby site: let the VMs run on the last point that has arrived completely, or on their images as before the failback"`
 }
 
-// FailbackCancel ends a failback before its switch.
+// The values of FailbackRequest.Reclaim.
+const (
+	ReclaimRelease = "release"
+	ReclaimUndo    = "undo"
+)
+
+// FailbackCancel ends a failback before its switch, or returns the machines that cannot start at home to the standby site.
 type FailbackCancel struct {
 	FailbackScope
 	Force bool `json:"force,omitempty" doc:"at a node: give up at any stage, and leave all machines as they are"`
@@ -88,7 +95,7 @@ type FailbackRun struct {
 	Downtime float64           `json:"downtime_seconds,omitempty" doc:"from the end of the last guest's shutdown until the first machine was started at home"`
 	Machines []FailbackMachine `json:"machines" doc:"in the order of their start; at a gateway, only its own"`
 
-	Notes        []string `json:"notes,omitempty" doc:"in the reply to the first request at a node: the machines that are left out"`
+	Notes        []string `json:"notes,omitempty" doc:"in the reply to the first request at a node: the machines that are left out; after reclaim: the next steps"`
 	Effects      []string `json:"effects,omitempty" doc:"in the reply to a request at a gateway: the changes to its host that are not authorized yet"`
 	Confirmation string   `json:"confirmation,omitempty" doc:"the value of authorize that accepts exactly these effects"`
 }

@@ -11,5 +11,5 @@ var (
 		Summary: "At a provider, start a failback of VMs; at a gateway, authorize it to overwrite the VMs of that host", Role: Admin})
 
 	CancelFailback = declare[With[api.FailbackCancel], api.FailbackRun]("cancelFailback", "POST /failbacks/cancel", Spec{
-		Summary: "Cancel a failback of VMs before its switch; they continue to run at the standby site", Role: Admin})
+		Summary: "Cancel a failback of VMs before its switch, or when they cannot start at home; they continue to run at the standby site", Role: Admin})
 )
