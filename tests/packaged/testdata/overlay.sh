@@ -8,7 +8,9 @@ echo "127.0.0.1 localhost $name" >etc/hosts
 : >etc/resolv.conf
 tr -d - </proc/sys/kernel/random/uuid >etc/machine-id
 for unit in timers.target getty.target libvirt-guests.service e2scrub_reap.service systemd-binfmt.service proc-sys-fs-binfmt_misc.automount \
-	systemd-sysctl.service systemd-modules-load.service systemd-pstore.service systemd-random-seed.service sys-kernel-debug.mount sys-kernel-tracing.mount; do
+	systemd-sysctl.service systemd-modules-load.service systemd-pstore.service systemd-random-seed.service sys-kernel-debug.mount sys-kernel-tracing.mount \
+	ceph.target ceph-mon.target ceph-osd.target ceph-crash.service rbdmap.service run-qemu.mount lvm2-monitor.service blk-availability.service \
+	systemd-udevd.service systemd-udev-trigger.service; do
 	ln -sf /dev/null "etc/systemd/system/$unit"
 done
 rm usr/bin/qemu-system-i386 # libvirt would probe it
