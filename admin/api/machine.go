@@ -78,7 +78,8 @@ type PCIPosition struct {
 }
 
 // MachineDefinition is the hardware of the machine whose disks are the volumes of a group. It comes from the source site, which the
-// standby site does not trust. Therefore no field may name a file, a device, a network or a command of a hypervisor.
+// standby site does not trust. Therefore no field may name a file, a device, a network or a command of a hypervisor. Domain is the
+// exception, and no drill or failover reads it.
 type MachineDefinition struct {
 	CPUs          int           `json:"cpus"`
 	MemoryBytes   int64         `json:"memory_bytes"`
@@ -94,6 +95,24 @@ type MachineDefinition struct {
 	Threads  int      `json:"threads,omitempty" doc:"for each core; absent: 1"`
 	Clock    Clock    `json:"clock,omitempty" enum:"utc,localtime" doc:"absent: localtime for windows, and otherwise utc"`
 	Warnings []string `json:"warnings,omitempty" doc:"what a copy lacks, and what may keep it from booting or from reaching its network"`
+
+	UEFICode MachineUEFICode `json:"uefi_code,omitzero" doc:"absent: the hypervisor chooses the firmware"`
+	TPM      MachineTPM      `json:"tpm,omitzero"`
+	Domain   string          `json:"domain,omitempty" doc:"a protected VM's compressed libvirt domain, from which a restore defines it again; absent in replies"`
+}
+
+// MachineUEFICode is the firmware to which a machine's UEFI variables belong.
+type MachineUEFICode struct {
+	Volume   string `json:"volume" doc:"it is not a disk of the machine"`
+	SMM      bool   `json:"smm,omitempty" doc:"only System Management Mode may write the variables"`
+	Required bool   `json:"required,omitempty" doc:"the variables do not fit the usual 4 MiB build of OVMF"`
+}
+
+// MachineTPM is an emulated Trusted Platform Module.
+type MachineTPM struct {
+	Model   string `json:"model" enum:"tpm-tis,tpm-crb"`
+	Version string `json:"version" enum:"1.2,2.0"`
+	Volume  string `json:"volume,omitempty" doc:"holds its state, and is not a disk of the machine; absent: it has never been used"`
 }
 
 // MachineDisk attaches a volume to a machine.
