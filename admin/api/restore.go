@@ -12,6 +12,10 @@ type MachineRestore struct {
 	NoUndo    bool   `json:"no_undo,omitempty" doc:"do not save the present state as a snapshot"`
 	Salvage   bool   `json:"salvage,omitempty" doc:"write zeroes in place of the blocks that the point has lost"`
 	DryRun    bool   `json:"dry_run,omitempty" doc:"only describe the restore"`
+
+	Only    []string `json:"only,omitempty" doc:"restore only these disks, such as vdb"`
+	Start   bool     `json:"start,omitempty" doc:"start the VM afterwards"`
+	Libvirt string   `json:"libvirt,omitempty" doc:"URI of the daemon, for a machine that this gateway does not protect yet"`
 }
 
 // RestoreAction is what a restore does with a disk.
@@ -52,4 +56,7 @@ type MachineRestored struct {
 	Received int64          `json:"received_bytes" doc:"compressed data from the provider"`
 	Lost     VolumeRanges   `json:"lost,omitempty" doc:"the ranges of which the point has no good copy"`
 	Notes    []string       `json:"notes,omitempty"`
+
+	Started     bool   `json:"started,omitempty"`
+	AdoptedFrom string `json:"adopted_from,omitempty" doc:"the gateway from which this one takes the machine over"`
 }

@@ -53,6 +53,9 @@ func mayChangeMachine(s *meta.State, c Call) error {
 	if next.GetLive() == nil && (atHome || g.GatewayName == name) { // the place stays in the record as a former one
 		allowed.Live = nil
 	}
+	if w := next.GetWriter(); (atHome || g.GatewayName == name) && (w == nil || w.GetGateway() == name) {
+		allowed.Writer = w
+	}
 	if g.GatewayName == name {
 		allowed.Kind, allowed.EveryMs, allowed.Compared = next.GetKind(), next.GetEveryMs(), next.GetCompared()
 		if p := next.GetProtector(); p == "" || p == name {

@@ -253,6 +253,7 @@ type MachineRecord struct {
 	EveryMs       int64                  `protobuf:"varint,9,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"` // interval between rounds
 	Compared      int64                  `protobuf:"varint,10,opt,name=compared,proto3" json:"compared,omitempty"`             // every block was compared at this time or later, Unix nanoseconds; 0: not yet
 	Sightings     []*Sighting            `protobuf:"bytes,11,rep,name=sightings,proto3" json:"sightings,omitempty"`
+	Writer        *MachineWriter         `protobuf:"bytes,12,opt,name=writer,proto3" json:"writer,omitempty"` // present while the disks at home may be half-written
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -364,6 +365,74 @@ func (x *MachineRecord) GetSightings() []*Sighting {
 	return nil
 }
 
+func (x *MachineRecord) GetWriter() *MachineWriter {
+	if x != nil {
+		return x.Writer
+	}
+	return nil
+}
+
+// MachineWriter is a gateway that overwrites the disks of a machine at its home, which other hosts of the site may share.
+type MachineWriter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Operation     string                 `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"` // restore or failback
+	Point         string                 `protobuf:"bytes,3,opt,name=point,proto3" json:"point,omitempty"`         // the end of the point of a restore, in decimal
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineWriter) Reset() {
+	*x = MachineWriter{}
+	mi := &file_inventory_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineWriter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineWriter) ProtoMessage() {}
+
+func (x *MachineWriter) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineWriter.ProtoReflect.Descriptor instead.
+func (*MachineWriter) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *MachineWriter) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *MachineWriter) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *MachineWriter) GetPoint() string {
+	if x != nil {
+		return x.Point
+	}
+	return ""
+}
+
 // MachineHome is where a machine runs unless it has been failed over or cut over. A gateway supplies it, so no other computer may act on
 // its paths.
 type MachineHome struct {
@@ -380,7 +449,7 @@ type MachineHome struct {
 
 func (x *MachineHome) Reset() {
 	*x = MachineHome{}
-	mi := &file_inventory_proto_msgTypes[5]
+	mi := &file_inventory_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +461,7 @@ func (x *MachineHome) String() string {
 func (*MachineHome) ProtoMessage() {}
 
 func (x *MachineHome) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[5]
+	mi := &file_inventory_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +474,7 @@ func (x *MachineHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineHome.ProtoReflect.Descriptor instead.
 func (*MachineHome) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{5}
+	return file_inventory_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MachineHome) GetGateway() string {
@@ -471,7 +540,7 @@ type MachinePlace struct {
 
 func (x *MachinePlace) Reset() {
 	*x = MachinePlace{}
-	mi := &file_inventory_proto_msgTypes[6]
+	mi := &file_inventory_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +552,7 @@ func (x *MachinePlace) String() string {
 func (*MachinePlace) ProtoMessage() {}
 
 func (x *MachinePlace) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[6]
+	mi := &file_inventory_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +565,7 @@ func (x *MachinePlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachinePlace.ProtoReflect.Descriptor instead.
 func (*MachinePlace) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{6}
+	return file_inventory_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MachinePlace) GetNode() string {
@@ -597,7 +666,7 @@ type StartPoint struct {
 
 func (x *StartPoint) Reset() {
 	*x = StartPoint{}
-	mi := &file_inventory_proto_msgTypes[7]
+	mi := &file_inventory_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +678,7 @@ func (x *StartPoint) String() string {
 func (*StartPoint) ProtoMessage() {}
 
 func (x *StartPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[7]
+	mi := &file_inventory_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +691,7 @@ func (x *StartPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPoint.ProtoReflect.Descriptor instead.
 func (*StartPoint) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{7}
+	return file_inventory_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StartPoint) GetTimeline() string {
@@ -672,7 +741,7 @@ type MachineDisk struct {
 
 func (x *MachineDisk) Reset() {
 	*x = MachineDisk{}
-	mi := &file_inventory_proto_msgTypes[8]
+	mi := &file_inventory_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +753,7 @@ func (x *MachineDisk) String() string {
 func (*MachineDisk) ProtoMessage() {}
 
 func (x *MachineDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[8]
+	mi := &file_inventory_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +766,7 @@ func (x *MachineDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDisk.ProtoReflect.Descriptor instead.
 func (*MachineDisk) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{8}
+	return file_inventory_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MachineDisk) GetVolume() string {
@@ -741,7 +810,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_inventory_proto_msgTypes[9]
+	mi := &file_inventory_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +822,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[9]
+	mi := &file_inventory_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +835,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{9}
+	return file_inventory_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sighting) GetGateway() string {
@@ -813,7 +882,7 @@ type HostRecord struct {
 
 func (x *HostRecord) Reset() {
 	*x = HostRecord{}
-	mi := &file_inventory_proto_msgTypes[10]
+	mi := &file_inventory_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +894,7 @@ func (x *HostRecord) String() string {
 func (*HostRecord) ProtoMessage() {}
 
 func (x *HostRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[10]
+	mi := &file_inventory_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +907,7 @@ func (x *HostRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostRecord.ProtoReflect.Descriptor instead.
 func (*HostRecord) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{10}
+	return file_inventory_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HostRecord) GetVersion() uint64 {
@@ -901,7 +970,7 @@ type UnprotectedVM struct {
 
 func (x *UnprotectedVM) Reset() {
 	*x = UnprotectedVM{}
-	mi := &file_inventory_proto_msgTypes[11]
+	mi := &file_inventory_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +982,7 @@ func (x *UnprotectedVM) String() string {
 func (*UnprotectedVM) ProtoMessage() {}
 
 func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[11]
+	mi := &file_inventory_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +995,7 @@ func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnprotectedVM.ProtoReflect.Descriptor instead.
 func (*UnprotectedVM) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{11}
+	return file_inventory_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UnprotectedVM) GetName() string {
@@ -967,7 +1036,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\x06record\x18\x03 \x01(\v2\x13.weir.v1.HostRecordR\x06record\"X\n" +
 	"\x0fChangeHostReply\x12+\n" +
 	"\x06record\x18\x01 \x01(\v2\x13.weir.v1.HostRecordR\x06record\x12\x18\n" +
-	"\achanged\x18\x02 \x01(\bR\achanged\"\xf7\x02\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\xa7\x03\n" +
 	"\rMachineRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -980,7 +1049,12 @@ const file_inventory_proto_rawDesc = "" +
 	"\bevery_ms\x18\t \x01(\x03R\aeveryMs\x12\x1a\n" +
 	"\bcompared\x18\n" +
 	" \x01(\x03R\bcompared\x12/\n" +
-	"\tsightings\x18\v \x03(\v2\x11.weir.v1.SightingR\tsightings\"\xb7\x01\n" +
+	"\tsightings\x18\v \x03(\v2\x11.weir.v1.SightingR\tsightings\x12.\n" +
+	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\"]\n" +
+	"\rMachineWriter\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1c\n" +
+	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
+	"\x05point\x18\x03 \x01(\tR\x05point\"\xb7\x01\n" +
 	"\vMachineHome\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -1047,39 +1121,41 @@ func file_inventory_proto_rawDescGZIP() []byte {
 	return file_inventory_proto_rawDescData
 }
 
-var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_inventory_proto_goTypes = []any{
 	(*ChangeMachineRequest)(nil), // 0: weir.v1.ChangeMachineRequest
 	(*ChangeMachineReply)(nil),   // 1: weir.v1.ChangeMachineReply
 	(*ChangeHostRequest)(nil),    // 2: weir.v1.ChangeHostRequest
 	(*ChangeHostReply)(nil),      // 3: weir.v1.ChangeHostReply
 	(*MachineRecord)(nil),        // 4: weir.v1.MachineRecord
-	(*MachineHome)(nil),          // 5: weir.v1.MachineHome
-	(*MachinePlace)(nil),         // 6: weir.v1.MachinePlace
-	(*StartPoint)(nil),           // 7: weir.v1.StartPoint
-	(*MachineDisk)(nil),          // 8: weir.v1.MachineDisk
-	(*Sighting)(nil),             // 9: weir.v1.Sighting
-	(*HostRecord)(nil),           // 10: weir.v1.HostRecord
-	(*UnprotectedVM)(nil),        // 11: weir.v1.UnprotectedVM
+	(*MachineWriter)(nil),        // 5: weir.v1.MachineWriter
+	(*MachineHome)(nil),          // 6: weir.v1.MachineHome
+	(*MachinePlace)(nil),         // 7: weir.v1.MachinePlace
+	(*StartPoint)(nil),           // 8: weir.v1.StartPoint
+	(*MachineDisk)(nil),          // 9: weir.v1.MachineDisk
+	(*Sighting)(nil),             // 10: weir.v1.Sighting
+	(*HostRecord)(nil),           // 11: weir.v1.HostRecord
+	(*UnprotectedVM)(nil),        // 12: weir.v1.UnprotectedVM
 }
 var file_inventory_proto_depIdxs = []int32{
 	4,  // 0: weir.v1.ChangeMachineRequest.record:type_name -> weir.v1.MachineRecord
 	4,  // 1: weir.v1.ChangeMachineReply.record:type_name -> weir.v1.MachineRecord
-	10, // 2: weir.v1.ChangeHostRequest.record:type_name -> weir.v1.HostRecord
-	10, // 3: weir.v1.ChangeHostReply.record:type_name -> weir.v1.HostRecord
-	5,  // 4: weir.v1.MachineRecord.home:type_name -> weir.v1.MachineHome
-	6,  // 5: weir.v1.MachineRecord.live:type_name -> weir.v1.MachinePlace
-	6,  // 6: weir.v1.MachineRecord.former:type_name -> weir.v1.MachinePlace
-	9,  // 7: weir.v1.MachineRecord.sightings:type_name -> weir.v1.Sighting
-	8,  // 8: weir.v1.MachineHome.disks:type_name -> weir.v1.MachineDisk
-	7,  // 9: weir.v1.MachinePlace.point:type_name -> weir.v1.StartPoint
-	8,  // 10: weir.v1.MachinePlace.disks:type_name -> weir.v1.MachineDisk
-	11, // 11: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 2: weir.v1.ChangeHostRequest.record:type_name -> weir.v1.HostRecord
+	11, // 3: weir.v1.ChangeHostReply.record:type_name -> weir.v1.HostRecord
+	6,  // 4: weir.v1.MachineRecord.home:type_name -> weir.v1.MachineHome
+	7,  // 5: weir.v1.MachineRecord.live:type_name -> weir.v1.MachinePlace
+	7,  // 6: weir.v1.MachineRecord.former:type_name -> weir.v1.MachinePlace
+	10, // 7: weir.v1.MachineRecord.sightings:type_name -> weir.v1.Sighting
+	5,  // 8: weir.v1.MachineRecord.writer:type_name -> weir.v1.MachineWriter
+	9,  // 9: weir.v1.MachineHome.disks:type_name -> weir.v1.MachineDisk
+	8,  // 10: weir.v1.MachinePlace.point:type_name -> weir.v1.StartPoint
+	9,  // 11: weir.v1.MachinePlace.disks:type_name -> weir.v1.MachineDisk
+	12, // 12: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_inventory_proto_init() }
@@ -1093,7 +1169,7 @@ func file_inventory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inventory_proto_rawDesc), len(file_inventory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

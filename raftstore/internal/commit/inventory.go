@@ -21,6 +21,9 @@ func (s *SessionService) ChangeMachine(ctx context.Context, r *rpc.ChangeMachine
 	if err == nil {
 		err = s.requireInventory(ctx)
 	}
+	if err == nil && r.GetRecord().GetWriter() != nil { // an older leader would not let the gateway remove the mark
+		err = s.levels.RequireEnabled(ctx, meta.LevelHistory)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func change(s *meta.State, g meta.Group, next *rpc.MachineRecord, keepFormer boo
 	if err := dateSightings(old, next, now); err != nil {
 		return nil, err
 	}
-	if _, err := Encode(&rpc.MachineRecord{Identity: next.Identity, Home: next.Home, Sightings: next.Sightings}, reportedMax); err != nil {
+	if _, err := Encode(&rpc.MachineRecord{Identity: next.Identity, Home: next.Home, Sightings: next.Sightings, Writer: next.Writer}, reportedMax); err != nil {
 		return nil, err
 	}
 	data, err := Encode(next, meta.MaxInventoryBytes)

@@ -40,7 +40,7 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 	case open.GatewayName == g.GatewayName && !r.GetReplace() && bytes.Equal(r.GetHolder(), g.Gateway[:]) && r.GetTerm() == 0 && !s.HasNoWriter(g.ID):
 		next.Live = cutoverPlace(s, g, place)
 	case len(r.GetImages()) > 0: // the machine's disks become the gateway's volumes, which it attaches from now on
-		next.Kind, next.Live, next.Home = "", nil, &rpc.MachineHome{Gateway: open.GatewayName}
+		next.Kind, next.Live, next.Writer, next.Home = "", nil, nil, &rpc.MachineHome{Gateway: open.GatewayName}
 	case next.Live == nil, !undoes, restore && next.Kind != "":
 		// The machine stays where it is. A copy that is restored for a protector does not run.
 	case next.Live.GetRunning() && !restore:

@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// MarkWriting records that this gateway is about to overwrite the disks of a machine at its home. Until ClearWriting, the other gateways
+// of the site pause the VM and refuse to adopt it. It replaces the mark of another gateway. point is empty for a failback. A cluster
+// with a node of release 0.4.0 or earlier keeps no mark, which is not an error.
+func (c *Client) MarkWriting(ctx context.Context, group ident.GroupID, operation, point string) error {
+	self, atHome := c.proc.CertName, false
+	_, err := c.ChangeMachine(ctx, group, func(m *rpc.MachineRecord) error {
+		atHome = m.GetHome() == nil || m.GetHome().GetGateway() == self
+		m.Writer = &rpc.MachineWriter{Gateway: self, Operation: operation, Point: point}
+		return nil
+	})
+	if errors.Is(err, rpc.ErrTooOld) || atHome && errors.Is(err, rpc.ErrDenied) { // a leader of release 0.4.0 denies an unknown field
+		return nil
+	}
+	return err
+}
+
+// ClearWriting removes the mark of this gateway, if there is one.
+func (c *Client) ClearWriting(ctx context.Context, group ident.GroupID) error {
+	_, err := c.ChangeMachine(ctx, group, func(m *rpc.MachineRecord) error {
+		if m.GetWriter().GetGateway() == c.proc.CertName {
+			m.Writer = nil
+		}
+		return nil
+	})
+	if errors.Is(err, rpc.ErrTooOld) {
+		return nil
+	}
+	return err
+}
