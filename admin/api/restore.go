@@ -12,6 +12,7 @@ type MachineRestore struct {
 	NoUndo    bool   `json:"no_undo,omitempty" doc:"do not save the present state as a snapshot"`
 	Salvage   bool   `json:"salvage,omitempty" doc:"write zeroes in place of the blocks that the point has lost"`
 	DryRun    bool   `json:"dry_run,omitempty" doc:"only describe the restore"`
+	Confirm   string `json:"confirm,omitempty" doc:"the confirmation from a dry run, if that has returned one"`
 
 	Only    []string `json:"only,omitempty" doc:"restore only these disks, such as vdb"`
 	Start   bool     `json:"start,omitempty" doc:"start the VM afterwards"`
@@ -56,6 +57,8 @@ type MachineRestored struct {
 	Received int64          `json:"received_bytes" doc:"compressed data from the provider"`
 	Lost     VolumeRanges   `json:"lost,omitempty" doc:"the ranges of which the point has no good copy"`
 	Notes    []string       `json:"notes,omitempty"`
+
+	Confirmation string `json:"confirmation,omitempty" doc:"the notes list resources of the host that a definition from the cluster names; to accept them, send this value as confirm"`
 
 	Started     bool   `json:"started,omitempty"`
 	AdoptedFrom string `json:"adopted_from,omitempty" doc:"the gateway from which this one takes the machine over"`

@@ -4285,6 +4285,7 @@ type StatusReply struct {
 	Edition       uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"` // version ID of this reply; 0: none was requested, or the node does not support editions
 	Changes       bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`  // groups lists only the groups that changed since the edition in StatusRequest.since
 	Hosts         []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`      // not for gateways
+	Level         uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`     // the feature level that all nodes support; 0: the node is older than level 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4387,6 +4388,13 @@ func (x *StatusReply) GetHosts() []*HostRecord {
 		return x.Hosts
 	}
 	return nil
+}
+
+func (x *StatusReply) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 type JoinRequest struct {
@@ -5054,7 +5062,7 @@ const file_provider_proto_rawDesc = "" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xd7\x02\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xed\x02\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -5066,7 +5074,8 @@ const file_provider_proto_rawDesc = "" +
 	"\aedition\x18\b \x01(\x06R\aedition\x12\x18\n" +
 	"\achanges\x18\t \x01(\bR\achanges\x12)\n" +
 	"\x05hosts\x18\n" +
-	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\"a\n" +
+	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\x12\x14\n" +
+	"\x05level\x18\v \x01(\rR\x05level\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

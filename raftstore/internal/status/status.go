@@ -92,7 +92,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	addr, leader := s.raft.Core().LeaderWithID()
 	r := &rpc.StatusReply{
 		Cluster: cluster.UUID[:], Node: s.raft.Name(), Leader: port.NodeName(raft.Server{ID: leader}), LeaderAddress: string(addr),
-		AppliedIndex: index,
+		AppliedIndex: index, Level: consensus.View(s.raft, (*meta.State).Level),
 	}
 	var reports []*peer.ReportReply
 	if q.GetWatch() {
