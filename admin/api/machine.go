@@ -124,6 +124,8 @@ type MachineDisk struct {
 	BlockSize         int     `json:"block_size,omitempty" doc:"logical sector size, 512 or 4096; absent: the volume's block size"`
 	PhysicalBlockSize int     `json:"physical_block_size,omitempty" doc:"512 or 4096; absent: the logical sector size"`
 	WWN               string  `json:"wwn,omitempty" doc:"16 hexadecimal digits in lower case; only on the buses scsi and ide"`
+	ID                string  `json:"id,omitempty" doc:"12 hexadecimal digits that identify the disk of a protected VM, even if it is renamed or moved"`
+	Encrypted         bool    `json:"encrypted,omitempty" doc:"libvirt encrypts the disk at the machine's home; the volume has the decrypted content"`
 }
 
 // MachineNIC is a network interface of a machine.

@@ -33,6 +33,7 @@ var (
 
 	uuidPattern   = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 	wwnPattern    = regexp.MustCompile(`^[0-9a-f]{16}$`)
+	diskIDPattern = regexp.MustCompile(`^[0-9a-f]{12}$`)
 	serialPattern = regexp.MustCompile(`^[A-Za-z0-9_.+-]{1,36}$`)
 )
 
@@ -115,6 +116,7 @@ func (c *checker) disks(d Definition, bound bool) {
 		c.require(disk.Boot >= 0 && disk.Boot <= DisksMax, field+"boot", "%d is not between 1 and %d", disk.Boot, DisksMax)
 		c.require(disk.Boot == 0 || !slices.ContainsFunc(earlier, func(x Disk) bool { return x.Boot == disk.Boot }), field+"boot", "position %d is used twice", disk.Boot)
 		c.require(disk.Serial == "" || serialPattern.MatchString(disk.Serial), field+"serial", "%.40q is not 1 to 36 letters, digits and _.+-", disk.Serial)
+		c.require(disk.ID == "" || diskIDPattern.MatchString(disk.ID), field+"id", "%.40q is not 12 hexadecimal digits in lower case", disk.ID)
 		c.require(validWWN(disk), field+"wwn", "%.40q must have 16 hexadecimal digits, and needs the bus scsi or ide", disk.WWN)
 		c.sectorSize(field+"block_size", disk.BlockSize)
 		c.sectorSize(field+"physical_block_size", disk.PhysicalBlockSize)

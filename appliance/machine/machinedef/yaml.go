@@ -36,6 +36,8 @@ type yamlDisk struct {
 	BlockSize         int         `yaml:"block_size,omitempty"`
 	PhysicalBlockSize int         `yaml:"physical_block_size,omitempty"`
 	WWN               string      `yaml:"wwn,omitempty"`
+	ID                string      `yaml:"id,omitempty"`
+	Encrypted         bool        `yaml:"encrypted,omitempty"`
 }
 
 type yamlNIC struct {
