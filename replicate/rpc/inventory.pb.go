@@ -436,15 +436,16 @@ func (x *MachineWriter) GetPoint() string {
 // MachineHome is where a machine runs unless it has been failed over or cut over. A gateway supplies it, so no other computer may act on
 // its paths.
 type MachineHome struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
-	Host          string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
-	Libvirt       string                 `protobuf:"bytes,3,opt,name=libvirt,proto3" json:"libvirt,omitempty"` // URI
-	Domain        string                 `protobuf:"bytes,4,opt,name=domain,proto3" json:"domain,omitempty"`
-	Autostart     bool                   `protobuf:"varint,5,opt,name=autostart,proto3" json:"autostart,omitempty"`
-	Disks         []*MachineDisk         `protobuf:"bytes,6,rep,name=disks,proto3" json:"disks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Gateway          string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Host             string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Libvirt          string                 `protobuf:"bytes,3,opt,name=libvirt,proto3" json:"libvirt,omitempty"` // URI
+	Domain           string                 `protobuf:"bytes,4,opt,name=domain,proto3" json:"domain,omitempty"`
+	Autostart        bool                   `protobuf:"varint,5,opt,name=autostart,proto3" json:"autostart,omitempty"`
+	Disks            []*MachineDisk         `protobuf:"bytes,6,rep,name=disks,proto3" json:"disks,omitempty"`
+	FailbackObstacle string                 `protobuf:"bytes,7,opt,name=failback_obstacle,json=failbackObstacle,proto3" json:"failback_obstacle,omitempty"` // why a failback to this host would be refused; empty: none is known
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MachineHome) Reset() {
@@ -517,6 +518,13 @@ func (x *MachineHome) GetDisks() []*MachineDisk {
 		return x.Disks
 	}
 	return nil
+}
+
+func (x *MachineHome) GetFailbackObstacle() string {
+	if x != nil {
+		return x.FailbackObstacle
+	}
+	return ""
 }
 
 // MachinePlace is a copy of a machine at the standby site. Only nodes write it.
@@ -1054,14 +1062,15 @@ const file_inventory_proto_rawDesc = "" +
 	"\rMachineWriter\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
-	"\x05point\x18\x03 \x01(\tR\x05point\"\xb7\x01\n" +
+	"\x05point\x18\x03 \x01(\tR\x05point\"\xe4\x01\n" +
 	"\vMachineHome\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
 	"\alibvirt\x18\x03 \x01(\tR\alibvirt\x12\x16\n" +
 	"\x06domain\x18\x04 \x01(\tR\x06domain\x12\x1c\n" +
 	"\tautostart\x18\x05 \x01(\bR\tautostart\x12*\n" +
-	"\x05disks\x18\x06 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\"\xd1\x02\n" +
+	"\x05disks\x18\x06 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\x12+\n" +
+	"\x11failback_obstacle\x18\a \x01(\tR\x10failbackObstacle\"\xd1\x02\n" +
 	"\fMachinePlace\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
