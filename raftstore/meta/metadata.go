@@ -9,15 +9,15 @@ import (
 
 // GroupMetadata returns a State with only the group metadata that cannot be rebuilt from packs: each group's name, owner,
 // retention rule, quota and lock, and the names, pins, times and machine definitions of its points. RecoveryInput needs this
-// metadata to know which points must be kept after a recovery. The result also has the recovery plans, the ballots, and the records
-// of machines and hosts.
+// metadata to know which points must be kept after a recovery. The result also has the recovery plans, the ballots, the records
+// of machines and hosts, and the tombstones of deleted groups.
 func (s *State) GroupMetadata() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.Pins.byID = s.upgrade, cloneMap(s.Pins.byID)
 	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
 	c.roster, c.Plans, c.ballots = s.roster, s.Plans.withoutRuns(), cloneMap(s.ballots)
-	c.hosts = cloneMap(s.hosts)
+	c.hosts, c.deleted, c.lastOwners = cloneMap(s.hosts), cloneMap(s.deleted), cloneMap(s.lastOwners)
 	for id, g := range s.groups {
 		d := newGroup(id, g.name, g.keepLast, g.replicas)
 		d.term, d.gateway, d.gatewayName = g.term, g.gateway, g.gatewayName

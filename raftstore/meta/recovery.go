@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -81,10 +82,16 @@ type RecoveryInput struct {
 	Points    []SurvivingPoint // the points that the node has
 	Objects   map[uint32]bool  // numbers of the objects in the bucket that are still needed
 
+	Unlisted   []Object // needed objects that Manifests may not list
+	LastObject uint32   // new objects get higher numbers
+
+	Dropped map[ident.GroupID]uint64 // for each group that loses retained points, the highest point number that it is known to have used
+	Earlier []*State                 // the states from before earlier recoveries that dropped points; they name the points that are back
+
 	KeepLastSet bool // KeepLast was set explicitly and overrides the cluster's previous default rule
 }
 
-// SurvivingPoint is a surviving point whose data is readable.
+// SurvivingPoint is a point that the node stores, although some of its blocks may be lost.
 type SurvivingPoint struct {
 	Group  ident.GroupID
 	Number uint64
@@ -100,7 +107,8 @@ func (r *RecoveryInput) State() (*State, error) {
 	s.Members.nodes[r.Node.Name] = r.Node
 	told := map[ident.GroupID]*State{}
 	newest := map[ident.GroupID]uint64{} // per group, the highest point number in any object
-	var objects []Object
+	objects := slices.Clone(r.Unlisted)
+	s.Objects.last = r.LastObject
 	for _, t := range r.Manifests {
 		for id := range t.groups {
 			told[id] = t
@@ -129,13 +137,26 @@ func (r *RecoveryInput) State() (*State, error) {
 	}
 	known := describe(told, r.Saved)
 	slices.SortFunc(r.Points, func(a, b SurvivingPoint) int { return cmp.Compare(a.Number, b.Number) })
+	for _, saved := range r.Saved {
+		maps.Copy(s.deleted, saved.deleted)
+		maps.Copy(s.lastOwners, saved.lastOwners)
+	}
 	for _, p := range r.Points {
+		if s.Deleted(p.Group) {
+			continue
+		}
 		if err := s.addSurvivingPoint(p, known[p.Group], r); err != nil {
 			return nil, err
 		}
 	}
+	for id := range r.Dropped {
+		if s.groups[id] == nil { // a new group would reuse the numbers of the dropped points, which could then never come back
+			s.recoverGroup(id, known[id], r)
+		}
+	}
 	for _, g := range s.groups {
-		g.finishRecovery(known[g.id], newest[g.id])
+		g.finishRecovery(known[g.id], max(newest[g.id], r.Dropped[g.id]))
+		g.restoreNames(r.Earlier)
 		if k := known[g.id]; k != nil {
 			s.takePins(k, g.id)
 		}
@@ -149,7 +170,7 @@ func (r *RecoveryInput) State() (*State, error) {
 func (s *State) recoverObjects(objects []Object) error {
 	slices.SortFunc(objects, byNumber)
 	for _, o := range objects {
-		o.Condemned = o.Condemned && s.groups[o.Group] == nil
+		o.Condemned = o.Condemned && s.groups[o.Group] == nil || s.Deleted(o.Group)
 		if known := s.Objects.known.numbered(o.Number); known != nil && known.id == o.ID {
 			known.condemned = known.condemned || o.Condemned
 		} else if !s.Objects.known.add(o) {
@@ -178,26 +199,32 @@ func (s *State) addSurvivingPoint(p SurvivingPoint, known *State, r *RecoveryInp
 	}
 	g := s.groups[p.Group]
 	if g == nil {
-		g = newGroup(p.Group, "", 0, []string{r.Node.Name})
-		g.term = 1 << generationShift
-		if known != nil {
-			old := known.groups[p.Group]
-			g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
-			g.origin, g.lock, g.shifts = old.origin, old.lock.restarted(), slices.Clip(old.shifts)
-			g.owners, g.machines = old.owners.kept(), old.machines
-			g.term += old.term >> generationShift << generationShift
-			if rule, ok := known.rules[p.Group]; ok {
-				s.rules[p.Group] = rule
-			}
-			if q := known.quotas[p.Group]; q > 0 {
-				s.quotas[p.Group] = q
-			}
-		}
-		s.groups[p.Group] = g
+		g = s.recoverGroup(p.Group, known, r)
 	}
 	g.numbers = p.Number - 1
 	g.append(c, p.Commit, s.nextTime(g, c.Time))
 	return nil
+}
+
+// recoverGroup adds a group without points to s. known holds its metadata, or is nil.
+func (s *State) recoverGroup(id ident.GroupID, known *State, r *RecoveryInput) *group {
+	g := newGroup(id, "", 0, []string{r.Node.Name})
+	g.term = 1 << generationShift
+	if known != nil {
+		old := known.groups[id]
+		g.name, g.keepLast, g.gateway, g.gatewayName = old.name, old.keepLast, old.gateway, old.gatewayName
+		g.origin, g.lock, g.shifts = old.origin, old.lock.restarted(), slices.Clip(old.shifts)
+		g.owners, g.machines = old.owners.kept(), old.machines
+		g.term += old.term >> generationShift << generationShift
+		if rule, ok := known.rules[id]; ok {
+			s.rules[id] = rule
+		}
+		if q := known.quotas[id]; q > 0 {
+			s.quotas[id] = q
+		}
+	}
+	s.groups[id] = g
+	return g
 }
 
 // finishRecovery restores the known names of the surviving points, and advances the group's counter so that no point number
