@@ -541,99 +541,6 @@ func (x *PinsReply) GetPins() []*Pin {
 	return nil
 }
 
-// RetentionRule selects the unnamed points to keep. If all fields are 0, every point is kept.
-type RetentionRule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Last          uint32                 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"`
-	Hourly        uint32                 `protobuf:"varint,2,opt,name=hourly,proto3" json:"hourly,omitempty"`
-	Daily         uint32                 `protobuf:"varint,3,opt,name=daily,proto3" json:"daily,omitempty"`
-	Weekly        uint32                 `protobuf:"varint,4,opt,name=weekly,proto3" json:"weekly,omitempty"`
-	Monthly       uint32                 `protobuf:"varint,5,opt,name=monthly,proto3" json:"monthly,omitempty"`
-	Yearly        uint32                 `protobuf:"varint,6,opt,name=yearly,proto3" json:"yearly,omitempty"`
-	Minutely      uint32                 `protobuf:"varint,7,opt,name=minutely,proto3" json:"minutely,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RetentionRule) Reset() {
-	*x = RetentionRule{}
-	mi := &file_points_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RetentionRule) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RetentionRule) ProtoMessage() {}
-
-func (x *RetentionRule) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RetentionRule.ProtoReflect.Descriptor instead.
-func (*RetentionRule) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *RetentionRule) GetLast() uint32 {
-	if x != nil {
-		return x.Last
-	}
-	return 0
-}
-
-func (x *RetentionRule) GetHourly() uint32 {
-	if x != nil {
-		return x.Hourly
-	}
-	return 0
-}
-
-func (x *RetentionRule) GetDaily() uint32 {
-	if x != nil {
-		return x.Daily
-	}
-	return 0
-}
-
-func (x *RetentionRule) GetWeekly() uint32 {
-	if x != nil {
-		return x.Weekly
-	}
-	return 0
-}
-
-func (x *RetentionRule) GetMonthly() uint32 {
-	if x != nil {
-		return x.Monthly
-	}
-	return 0
-}
-
-func (x *RetentionRule) GetYearly() uint32 {
-	if x != nil {
-		return x.Yearly
-	}
-	return 0
-}
-
-func (x *RetentionRule) GetMinutely() uint32 {
-	if x != nil {
-		return x.Minutely
-	}
-	return 0
-}
-
 type SetRuleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -644,7 +551,7 @@ type SetRuleRequest struct {
 
 func (x *SetRuleRequest) Reset() {
 	*x = SetRuleRequest{}
-	mi := &file_points_proto_msgTypes[12]
+	mi := &file_points_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +563,7 @@ func (x *SetRuleRequest) String() string {
 func (*SetRuleRequest) ProtoMessage() {}
 
 func (x *SetRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[12]
+	mi := &file_points_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +576,7 @@ func (x *SetRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRuleRequest.ProtoReflect.Descriptor instead.
 func (*SetRuleRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{12}
+	return file_points_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetRuleRequest) GetGroup() []byte {
@@ -694,7 +601,7 @@ type SetRuleReply struct {
 
 func (x *SetRuleReply) Reset() {
 	*x = SetRuleReply{}
-	mi := &file_points_proto_msgTypes[13]
+	mi := &file_points_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +613,7 @@ func (x *SetRuleReply) String() string {
 func (*SetRuleReply) ProtoMessage() {}
 
 func (x *SetRuleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[13]
+	mi := &file_points_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +626,7 @@ func (x *SetRuleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRuleReply.ProtoReflect.Descriptor instead.
 func (*SetRuleReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{13}
+	return file_points_proto_rawDescGZIP(), []int{12}
 }
 
 type RuleRequest struct {
@@ -732,7 +639,7 @@ type RuleRequest struct {
 
 func (x *RuleRequest) Reset() {
 	*x = RuleRequest{}
-	mi := &file_points_proto_msgTypes[14]
+	mi := &file_points_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +651,7 @@ func (x *RuleRequest) String() string {
 func (*RuleRequest) ProtoMessage() {}
 
 func (x *RuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[14]
+	mi := &file_points_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +664,7 @@ func (x *RuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleRequest.ProtoReflect.Descriptor instead.
 func (*RuleRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{14}
+	return file_points_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RuleRequest) GetGroup() []byte {
@@ -785,7 +692,7 @@ type RuleReply struct {
 
 func (x *RuleReply) Reset() {
 	*x = RuleReply{}
-	mi := &file_points_proto_msgTypes[15]
+	mi := &file_points_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +704,7 @@ func (x *RuleReply) String() string {
 func (*RuleReply) ProtoMessage() {}
 
 func (x *RuleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[15]
+	mi := &file_points_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +717,7 @@ func (x *RuleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleReply.ProtoReflect.Descriptor instead.
 func (*RuleReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{15}
+	return file_points_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RuleReply) GetRule() *RetentionRule {
@@ -844,7 +751,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_points_proto_msgTypes[16]
+	mi := &file_points_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +763,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[16]
+	mi := &file_points_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +776,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{16}
+	return file_points_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetQuotaRequest) GetGroup() []byte {
@@ -894,7 +801,7 @@ type SetQuotaReply struct {
 
 func (x *SetQuotaReply) Reset() {
 	*x = SetQuotaReply{}
-	mi := &file_points_proto_msgTypes[17]
+	mi := &file_points_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +813,7 @@ func (x *SetQuotaReply) String() string {
 func (*SetQuotaReply) ProtoMessage() {}
 
 func (x *SetQuotaReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[17]
+	mi := &file_points_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +826,7 @@ func (x *SetQuotaReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaReply.ProtoReflect.Descriptor instead.
 func (*SetQuotaReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{17}
+	return file_points_proto_rawDescGZIP(), []int{16}
 }
 
 type SetLockRequest struct {
@@ -935,7 +842,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_points_proto_msgTypes[18]
+	mi := &file_points_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +854,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[18]
+	mi := &file_points_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +867,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{18}
+	return file_points_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetLockRequest) GetGroup() []byte {
@@ -1011,7 +918,7 @@ type SetLockReply struct {
 
 func (x *SetLockReply) Reset() {
 	*x = SetLockReply{}
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +930,7 @@ func (x *SetLockReply) String() string {
 func (*SetLockReply) ProtoMessage() {}
 
 func (x *SetLockReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +943,7 @@ func (x *SetLockReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockReply.ProtoReflect.Descriptor instead.
 func (*SetLockReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{19}
+	return file_points_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetLockReply) GetDaysBefore() uint32 {
@@ -1090,7 +997,7 @@ type LockRoom struct {
 
 func (x *LockRoom) Reset() {
 	*x = LockRoom{}
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1009,7 @@ func (x *LockRoom) String() string {
 func (*LockRoom) ProtoMessage() {}
 
 func (x *LockRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1022,7 @@ func (x *LockRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRoom.ProtoReflect.Descriptor instead.
 func (*LockRoom) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{20}
+	return file_points_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LockRoom) GetHeld() uint64 {
@@ -1178,7 +1085,7 @@ type RepairDiskReply struct {
 
 func (x *RepairDiskReply) Reset() {
 	*x = RepairDiskReply{}
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1097,7 @@ func (x *RepairDiskReply) String() string {
 func (*RepairDiskReply) ProtoMessage() {}
 
 func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1110,7 @@ func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairDiskReply.ProtoReflect.Descriptor instead.
 func (*RepairDiskReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{21}
+	return file_points_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RepairDiskReply) GetFound() *VerifyDiskReply {
@@ -1237,7 +1144,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_points_proto_msgTypes[22]
+	mi := &file_points_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1156,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[22]
+	mi := &file_points_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1169,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{22}
+	return file_points_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ScrubRequest) GetEverywhere() bool {
@@ -1288,7 +1195,7 @@ type ScrubbedRequest struct {
 
 func (x *ScrubbedRequest) Reset() {
 	*x = ScrubbedRequest{}
-	mi := &file_points_proto_msgTypes[23]
+	mi := &file_points_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1207,7 @@ func (x *ScrubbedRequest) String() string {
 func (*ScrubbedRequest) ProtoMessage() {}
 
 func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[23]
+	mi := &file_points_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1220,7 @@ func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubbedRequest.ProtoReflect.Descriptor instead.
 func (*ScrubbedRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{23}
+	return file_points_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScrubbedRequest) GetEverywhere() bool {
@@ -1336,7 +1243,7 @@ type MendRequest struct {
 
 func (x *MendRequest) Reset() {
 	*x = MendRequest{}
-	mi := &file_points_proto_msgTypes[24]
+	mi := &file_points_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1255,7 @@ func (x *MendRequest) String() string {
 func (*MendRequest) ProtoMessage() {}
 
 func (x *MendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[24]
+	mi := &file_points_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1268,7 @@ func (x *MendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendRequest.ProtoReflect.Descriptor instead.
 func (*MendRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{24}
+	return file_points_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MendRequest) GetNode() string {
@@ -1409,7 +1316,7 @@ type MendReply struct {
 
 func (x *MendReply) Reset() {
 	*x = MendReply{}
-	mi := &file_points_proto_msgTypes[25]
+	mi := &file_points_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1328,7 @@ func (x *MendReply) String() string {
 func (*MendReply) ProtoMessage() {}
 
 func (x *MendReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[25]
+	mi := &file_points_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1341,7 @@ func (x *MendReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendReply.ProtoReflect.Descriptor instead.
 func (*MendReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{25}
+	return file_points_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MendReply) GetMended() int64 {
@@ -1467,7 +1374,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_points_proto_msgTypes[26]
+	mi := &file_points_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1386,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[26]
+	mi := &file_points_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1399,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{26}
+	return file_points_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Damage) GetGroup() []byte {
@@ -1562,7 +1469,7 @@ type NodeScrub struct {
 
 func (x *NodeScrub) Reset() {
 	*x = NodeScrub{}
-	mi := &file_points_proto_msgTypes[27]
+	mi := &file_points_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1481,7 @@ func (x *NodeScrub) String() string {
 func (*NodeScrub) ProtoMessage() {}
 
 func (x *NodeScrub) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[27]
+	mi := &file_points_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1494,7 @@ func (x *NodeScrub) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeScrub.ProtoReflect.Descriptor instead.
 func (*NodeScrub) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{27}
+	return file_points_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodeScrub) GetNode() string {
@@ -1669,7 +1576,7 @@ type ScrubReply struct {
 
 func (x *ScrubReply) Reset() {
 	*x = ScrubReply{}
-	mi := &file_points_proto_msgTypes[28]
+	mi := &file_points_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +1588,7 @@ func (x *ScrubReply) String() string {
 func (*ScrubReply) ProtoMessage() {}
 
 func (x *ScrubReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[28]
+	mi := &file_points_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +1601,7 @@ func (x *ScrubReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReply.ProtoReflect.Descriptor instead.
 func (*ScrubReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{28}
+	return file_points_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ScrubReply) GetNodes() []*NodeScrub {
@@ -1716,7 +1623,7 @@ type MoveDisksRequest struct {
 
 func (x *MoveDisksRequest) Reset() {
 	*x = MoveDisksRequest{}
-	mi := &file_points_proto_msgTypes[29]
+	mi := &file_points_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1635,7 @@ func (x *MoveDisksRequest) String() string {
 func (*MoveDisksRequest) ProtoMessage() {}
 
 func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[29]
+	mi := &file_points_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1648,7 @@ func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDisksRequest.ProtoReflect.Descriptor instead.
 func (*MoveDisksRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{29}
+	return file_points_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MoveDisksRequest) GetGroup() []byte {
@@ -1780,7 +1687,7 @@ type MoveDisksReply struct {
 
 func (x *MoveDisksReply) Reset() {
 	*x = MoveDisksReply{}
-	mi := &file_points_proto_msgTypes[30]
+	mi := &file_points_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1699,7 @@ func (x *MoveDisksReply) String() string {
 func (*MoveDisksReply) ProtoMessage() {}
 
 func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[30]
+	mi := &file_points_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1712,7 @@ func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDisksReply.ProtoReflect.Descriptor instead.
 func (*MoveDisksReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{30}
+	return file_points_proto_rawDescGZIP(), []int{29}
 }
 
 type TogetherRequest struct {
@@ -1817,7 +1724,7 @@ type TogetherRequest struct {
 
 func (x *TogetherRequest) Reset() {
 	*x = TogetherRequest{}
-	mi := &file_points_proto_msgTypes[31]
+	mi := &file_points_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1736,7 @@ func (x *TogetherRequest) String() string {
 func (*TogetherRequest) ProtoMessage() {}
 
 func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[31]
+	mi := &file_points_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1749,7 @@ func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TogetherRequest.ProtoReflect.Descriptor instead.
 func (*TogetherRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{31}
+	return file_points_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TogetherRequest) GetPoint() *Point {
@@ -1861,7 +1768,7 @@ type TogetherReply struct {
 
 func (x *TogetherReply) Reset() {
 	*x = TogetherReply{}
-	mi := &file_points_proto_msgTypes[32]
+	mi := &file_points_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +1780,7 @@ func (x *TogetherReply) String() string {
 func (*TogetherReply) ProtoMessage() {}
 
 func (x *TogetherReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[32]
+	mi := &file_points_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +1793,7 @@ func (x *TogetherReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TogetherReply.ProtoReflect.Descriptor instead.
 func (*TogetherReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{32}
+	return file_points_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TogetherReply) GetGroups() [][]byte {
@@ -1930,15 +1837,7 @@ const file_points_proto_rawDesc = "" +
 	"\vPinsRequest\x12\x10\n" +
 	"\x03own\x18\x01 \x01(\bR\x03own\"-\n" +
 	"\tPinsReply\x12 \n" +
-	"\x04pins\x18\x01 \x03(\v2\f.weir.v1.PinR\x04pins\"\xb7\x01\n" +
-	"\rRetentionRule\x12\x12\n" +
-	"\x04last\x18\x01 \x01(\rR\x04last\x12\x16\n" +
-	"\x06hourly\x18\x02 \x01(\rR\x06hourly\x12\x14\n" +
-	"\x05daily\x18\x03 \x01(\rR\x05daily\x12\x16\n" +
-	"\x06weekly\x18\x04 \x01(\rR\x06weekly\x12\x18\n" +
-	"\amonthly\x18\x05 \x01(\rR\amonthly\x12\x16\n" +
-	"\x06yearly\x18\x06 \x01(\rR\x06yearly\x12\x1a\n" +
-	"\bminutely\x18\a \x01(\rR\bminutely\"R\n" +
+	"\x04pins\x18\x01 \x03(\v2\f.weir.v1.PinR\x04pins\"R\n" +
 	"\x0eSetRuleRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12*\n" +
 	"\x04rule\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\"\x0e\n" +
@@ -2064,7 +1963,7 @@ func file_points_proto_rawDescGZIP() []byte {
 	return file_points_proto_rawDescData
 }
 
-var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_points_proto_goTypes = []any{
 	(*SetMachineRequest)(nil), // 0: weir.v1.SetMachineRequest
 	(*SetMachineReply)(nil),   // 1: weir.v1.SetMachineReply
@@ -2077,74 +1976,74 @@ var file_points_proto_goTypes = []any{
 	(*RemovePinReply)(nil),    // 8: weir.v1.RemovePinReply
 	(*PinsRequest)(nil),       // 9: weir.v1.PinsRequest
 	(*PinsReply)(nil),         // 10: weir.v1.PinsReply
-	(*RetentionRule)(nil),     // 11: weir.v1.RetentionRule
-	(*SetRuleRequest)(nil),    // 12: weir.v1.SetRuleRequest
-	(*SetRuleReply)(nil),      // 13: weir.v1.SetRuleReply
-	(*RuleRequest)(nil),       // 14: weir.v1.RuleRequest
-	(*RuleReply)(nil),         // 15: weir.v1.RuleReply
-	(*SetQuotaRequest)(nil),   // 16: weir.v1.SetQuotaRequest
-	(*SetQuotaReply)(nil),     // 17: weir.v1.SetQuotaReply
-	(*SetLockRequest)(nil),    // 18: weir.v1.SetLockRequest
-	(*SetLockReply)(nil),      // 19: weir.v1.SetLockReply
-	(*LockRoom)(nil),          // 20: weir.v1.LockRoom
-	(*RepairDiskReply)(nil),   // 21: weir.v1.RepairDiskReply
-	(*ScrubRequest)(nil),      // 22: weir.v1.ScrubRequest
-	(*ScrubbedRequest)(nil),   // 23: weir.v1.ScrubbedRequest
-	(*MendRequest)(nil),       // 24: weir.v1.MendRequest
-	(*MendReply)(nil),         // 25: weir.v1.MendReply
-	(*Damage)(nil),            // 26: weir.v1.Damage
-	(*NodeScrub)(nil),         // 27: weir.v1.NodeScrub
-	(*ScrubReply)(nil),        // 28: weir.v1.ScrubReply
-	(*MoveDisksRequest)(nil),  // 29: weir.v1.MoveDisksRequest
-	(*MoveDisksReply)(nil),    // 30: weir.v1.MoveDisksReply
-	(*TogetherRequest)(nil),   // 31: weir.v1.TogetherRequest
-	(*TogetherReply)(nil),     // 32: weir.v1.TogetherReply
-	(*Point)(nil),             // 33: weir.v1.Point
+	(*SetRuleRequest)(nil),    // 11: weir.v1.SetRuleRequest
+	(*SetRuleReply)(nil),      // 12: weir.v1.SetRuleReply
+	(*RuleRequest)(nil),       // 13: weir.v1.RuleRequest
+	(*RuleReply)(nil),         // 14: weir.v1.RuleReply
+	(*SetQuotaRequest)(nil),   // 15: weir.v1.SetQuotaRequest
+	(*SetQuotaReply)(nil),     // 16: weir.v1.SetQuotaReply
+	(*SetLockRequest)(nil),    // 17: weir.v1.SetLockRequest
+	(*SetLockReply)(nil),      // 18: weir.v1.SetLockReply
+	(*LockRoom)(nil),          // 19: weir.v1.LockRoom
+	(*RepairDiskReply)(nil),   // 20: weir.v1.RepairDiskReply
+	(*ScrubRequest)(nil),      // 21: weir.v1.ScrubRequest
+	(*ScrubbedRequest)(nil),   // 22: weir.v1.ScrubbedRequest
+	(*MendRequest)(nil),       // 23: weir.v1.MendRequest
+	(*MendReply)(nil),         // 24: weir.v1.MendReply
+	(*Damage)(nil),            // 25: weir.v1.Damage
+	(*NodeScrub)(nil),         // 26: weir.v1.NodeScrub
+	(*ScrubReply)(nil),        // 27: weir.v1.ScrubReply
+	(*MoveDisksRequest)(nil),  // 28: weir.v1.MoveDisksRequest
+	(*MoveDisksReply)(nil),    // 29: weir.v1.MoveDisksReply
+	(*TogetherRequest)(nil),   // 30: weir.v1.TogetherRequest
+	(*TogetherReply)(nil),     // 31: weir.v1.TogetherReply
+	(*Point)(nil),             // 32: weir.v1.Point
+	(*RetentionRule)(nil),     // 33: weir.v1.RetentionRule
 	(*VerifyDiskReply)(nil),   // 34: weir.v1.VerifyDiskReply
 	(*VerifyDiskRequest)(nil), // 35: weir.v1.VerifyDiskRequest
 }
 var file_points_proto_depIdxs = []int32{
-	33, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
+	32, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
 	4,  // 1: weir.v1.AddPinRequest.pin:type_name -> weir.v1.Pin
 	4,  // 2: weir.v1.PinsReply.pins:type_name -> weir.v1.Pin
-	11, // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
-	11, // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
-	11, // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
-	20, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
+	33, // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
+	33, // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
+	33, // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
+	19, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
 	34, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
 	34, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
-	26, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
-	26, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
-	27, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
-	33, // 12: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
+	25, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
+	25, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
+	26, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
+	32, // 12: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
 	5,  // 13: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
 	7,  // 14: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
 	9,  // 15: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
-	29, // 16: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
-	31, // 17: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
-	12, // 18: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
-	22, // 19: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
-	23, // 20: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
-	24, // 21: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
+	28, // 16: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
+	30, // 17: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
+	11, // 18: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
+	21, // 19: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
+	22, // 20: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
+	23, // 21: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
 	35, // 22: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
-	14, // 23: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
-	16, // 24: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
-	18, // 25: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
+	13, // 23: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
+	15, // 24: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
+	17, // 25: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
 	0,  // 26: weir.v1.Points.SetMachine:input_type -> weir.v1.SetMachineRequest
 	2,  // 27: weir.v1.Points.Machine:input_type -> weir.v1.MachineRequest
 	6,  // 28: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
 	8,  // 29: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
 	10, // 30: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
-	30, // 31: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
-	32, // 32: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
-	13, // 33: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
-	28, // 34: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
-	28, // 35: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
-	25, // 36: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
-	21, // 37: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
-	15, // 38: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
-	17, // 39: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
-	19, // 40: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
+	29, // 31: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
+	31, // 32: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
+	12, // 33: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
+	27, // 34: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
+	27, // 35: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
+	24, // 36: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
+	20, // 37: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
+	14, // 38: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
+	16, // 39: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
+	18, // 40: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
 	1,  // 41: weir.v1.Points.SetMachine:output_type -> weir.v1.SetMachineReply
 	3,  // 42: weir.v1.Points.Machine:output_type -> weir.v1.MachineReply
 	28, // [28:43] is the sub-list for method output_type
@@ -2166,7 +2065,7 @@ func file_points_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_points_proto_rawDesc), len(file_points_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1524,6 +1524,99 @@ func (x *DeletePointsReply) GetDeleted() uint64 {
 	return 0
 }
 
+// RetentionRule selects the unnamed points to keep. If all fields are 0, every point is kept.
+type RetentionRule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Last          uint32                 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"`
+	Hourly        uint32                 `protobuf:"varint,2,opt,name=hourly,proto3" json:"hourly,omitempty"`
+	Daily         uint32                 `protobuf:"varint,3,opt,name=daily,proto3" json:"daily,omitempty"`
+	Weekly        uint32                 `protobuf:"varint,4,opt,name=weekly,proto3" json:"weekly,omitempty"`
+	Monthly       uint32                 `protobuf:"varint,5,opt,name=monthly,proto3" json:"monthly,omitempty"`
+	Yearly        uint32                 `protobuf:"varint,6,opt,name=yearly,proto3" json:"yearly,omitempty"`
+	Minutely      uint32                 `protobuf:"varint,7,opt,name=minutely,proto3" json:"minutely,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetentionRule) Reset() {
+	*x = RetentionRule{}
+	mi := &file_provider_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetentionRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetentionRule) ProtoMessage() {}
+
+func (x *RetentionRule) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetentionRule.ProtoReflect.Descriptor instead.
+func (*RetentionRule) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *RetentionRule) GetLast() uint32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetHourly() uint32 {
+	if x != nil {
+		return x.Hourly
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetDaily() uint32 {
+	if x != nil {
+		return x.Daily
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetWeekly() uint32 {
+	if x != nil {
+		return x.Weekly
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetMonthly() uint32 {
+	if x != nil {
+		return x.Monthly
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetYearly() uint32 {
+	if x != nil {
+		return x.Yearly
+	}
+	return 0
+}
+
+func (x *RetentionRule) GetMinutely() uint32 {
+	if x != nil {
+		return x.Minutely
+	}
+	return 0
+}
+
 type SetRetentionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1534,7 +1627,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1639,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[21]
+	mi := &file_provider_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1652,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{21}
+	return file_provider_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetRetentionRequest) GetGroup() []byte {
@@ -1584,7 +1677,7 @@ type SetRetentionReply struct {
 
 func (x *SetRetentionReply) Reset() {
 	*x = SetRetentionReply{}
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1596,7 +1689,7 @@ func (x *SetRetentionReply) String() string {
 func (*SetRetentionReply) ProtoMessage() {}
 
 func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[22]
+	mi := &file_provider_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1609,7 +1702,7 @@ func (x *SetRetentionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionReply.ProtoReflect.Descriptor instead.
 func (*SetRetentionReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{22}
+	return file_provider_proto_rawDescGZIP(), []int{23}
 }
 
 type ReadPointRequest struct {
@@ -1624,7 +1717,7 @@ type ReadPointRequest struct {
 
 func (x *ReadPointRequest) Reset() {
 	*x = ReadPointRequest{}
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1729,7 @@ func (x *ReadPointRequest) String() string {
 func (*ReadPointRequest) ProtoMessage() {}
 
 func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[23]
+	mi := &file_provider_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1742,7 @@ func (x *ReadPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointRequest.ProtoReflect.Descriptor instead.
 func (*ReadPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{23}
+	return file_provider_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadPointRequest) GetPoint() *Point {
@@ -1689,7 +1782,7 @@ type ReadPointReply struct {
 
 func (x *ReadPointReply) Reset() {
 	*x = ReadPointReply{}
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1794,7 @@ func (x *ReadPointReply) String() string {
 func (*ReadPointReply) ProtoMessage() {}
 
 func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[24]
+	mi := &file_provider_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1807,7 @@ func (x *ReadPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPointReply.ProtoReflect.Descriptor instead.
 func (*ReadPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{24}
+	return file_provider_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadPointReply) GetData() []byte {
@@ -1735,7 +1828,7 @@ type Extent struct {
 
 func (x *Extent) Reset() {
 	*x = Extent{}
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1840,7 @@ func (x *Extent) String() string {
 func (*Extent) ProtoMessage() {}
 
 func (x *Extent) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[25]
+	mi := &file_provider_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1853,7 @@ func (x *Extent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extent.ProtoReflect.Descriptor instead.
 func (*Extent) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{25}
+	return file_provider_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Extent) GetOffset() int64 {
@@ -1800,7 +1893,7 @@ type PointExtentsRequest struct {
 
 func (x *PointExtentsRequest) Reset() {
 	*x = PointExtentsRequest{}
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1905,7 @@ func (x *PointExtentsRequest) String() string {
 func (*PointExtentsRequest) ProtoMessage() {}
 
 func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[26]
+	mi := &file_provider_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1918,7 @@ func (x *PointExtentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsRequest.ProtoReflect.Descriptor instead.
 func (*PointExtentsRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{26}
+	return file_provider_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PointExtentsRequest) GetPoint() *Point {
@@ -1880,7 +1973,7 @@ type PointExtentsReply struct {
 
 func (x *PointExtentsReply) Reset() {
 	*x = PointExtentsReply{}
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1892,7 +1985,7 @@ func (x *PointExtentsReply) String() string {
 func (*PointExtentsReply) ProtoMessage() {}
 
 func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[27]
+	mi := &file_provider_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1905,7 +1998,7 @@ func (x *PointExtentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PointExtentsReply.ProtoReflect.Descriptor instead.
 func (*PointExtentsReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{27}
+	return file_provider_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PointExtentsReply) GetExtents() []*Extent {
@@ -1936,7 +2029,7 @@ type LeavesRequest struct {
 
 func (x *LeavesRequest) Reset() {
 	*x = LeavesRequest{}
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2041,7 @@ func (x *LeavesRequest) String() string {
 func (*LeavesRequest) ProtoMessage() {}
 
 func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[28]
+	mi := &file_provider_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2054,7 @@ func (x *LeavesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesRequest.ProtoReflect.Descriptor instead.
 func (*LeavesRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{28}
+	return file_provider_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeavesRequest) GetPoint() *Point {
@@ -2015,7 +2108,7 @@ type LeavesReply struct {
 
 func (x *LeavesReply) Reset() {
 	*x = LeavesReply{}
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2120,7 @@ func (x *LeavesReply) String() string {
 func (*LeavesReply) ProtoMessage() {}
 
 func (x *LeavesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[29]
+	mi := &file_provider_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2133,7 @@ func (x *LeavesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeavesReply.ProtoReflect.Descriptor instead.
 func (*LeavesReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{29}
+	return file_provider_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LeavesReply) GetLeaves() []byte {
@@ -2062,7 +2155,7 @@ type WaitPointRequest struct {
 
 func (x *WaitPointRequest) Reset() {
 	*x = WaitPointRequest{}
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2167,7 @@ func (x *WaitPointRequest) String() string {
 func (*WaitPointRequest) ProtoMessage() {}
 
 func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[30]
+	mi := &file_provider_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2180,7 @@ func (x *WaitPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointRequest.ProtoReflect.Descriptor instead.
 func (*WaitPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{30}
+	return file_provider_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WaitPointRequest) GetPoint() *Point {
@@ -2127,7 +2220,7 @@ type WaitPointReply struct {
 
 func (x *WaitPointReply) Reset() {
 	*x = WaitPointReply{}
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2232,7 @@ func (x *WaitPointReply) String() string {
 func (*WaitPointReply) ProtoMessage() {}
 
 func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[31]
+	mi := &file_provider_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2245,7 @@ func (x *WaitPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitPointReply.ProtoReflect.Descriptor instead.
 func (*WaitPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{31}
+	return file_provider_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitPointReply) GetHead() *Point {
@@ -2177,7 +2270,7 @@ type ExplainPointRequest struct {
 
 func (x *ExplainPointRequest) Reset() {
 	*x = ExplainPointRequest{}
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2282,7 @@ func (x *ExplainPointRequest) String() string {
 func (*ExplainPointRequest) ProtoMessage() {}
 
 func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[32]
+	mi := &file_provider_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2295,7 @@ func (x *ExplainPointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPointRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{32}
+	return file_provider_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainPointRequest) GetPoint() *Point {
@@ -2268,7 +2361,7 @@ type ExplainedChunk struct {
 
 func (x *ExplainedChunk) Reset() {
 	*x = ExplainedChunk{}
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2373,7 @@ func (x *ExplainedChunk) String() string {
 func (*ExplainedChunk) ProtoMessage() {}
 
 func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[33]
+	mi := &file_provider_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2386,7 @@ func (x *ExplainedChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedChunk.ProtoReflect.Descriptor instead.
 func (*ExplainedChunk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{33}
+	return file_provider_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainedChunk) GetVolume() []byte {
@@ -2343,7 +2436,7 @@ type ExplainedTotal struct {
 
 func (x *ExplainedTotal) Reset() {
 	*x = ExplainedTotal{}
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2448,7 @@ func (x *ExplainedTotal) String() string {
 func (*ExplainedTotal) ProtoMessage() {}
 
 func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[34]
+	mi := &file_provider_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2461,7 @@ func (x *ExplainedTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedTotal.ProtoReflect.Descriptor instead.
 func (*ExplainedTotal) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{34}
+	return file_provider_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainedTotal) GetClass() uint32 {
@@ -2407,7 +2500,7 @@ type ExplainPointReply struct {
 
 func (x *ExplainPointReply) Reset() {
 	*x = ExplainPointReply{}
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2419,7 +2512,7 @@ func (x *ExplainPointReply) String() string {
 func (*ExplainPointReply) ProtoMessage() {}
 
 func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[35]
+	mi := &file_provider_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2432,7 +2525,7 @@ func (x *ExplainPointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPointReply.ProtoReflect.Descriptor instead.
 func (*ExplainPointReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{35}
+	return file_provider_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainPointReply) GetChunks() []*ExplainedChunk {
@@ -2500,7 +2593,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2605,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[36]
+	mi := &file_provider_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +2618,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{36}
+	return file_provider_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Disk) GetId() []byte {
@@ -2606,7 +2699,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2711,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[37]
+	mi := &file_provider_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2724,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{37}
+	return file_provider_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DiskStatus) GetDisk() *Disk {
@@ -2734,7 +2827,7 @@ type AddDiskRequest struct {
 
 func (x *AddDiskRequest) Reset() {
 	*x = AddDiskRequest{}
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2839,7 @@ func (x *AddDiskRequest) String() string {
 func (*AddDiskRequest) ProtoMessage() {}
 
 func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[38]
+	mi := &file_provider_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2852,7 @@ func (x *AddDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskRequest.ProtoReflect.Descriptor instead.
 func (*AddDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{38}
+	return file_provider_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddDiskRequest) GetDisk() *Disk {
@@ -2778,7 +2871,7 @@ type AddDiskReply struct {
 
 func (x *AddDiskReply) Reset() {
 	*x = AddDiskReply{}
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2883,7 @@ func (x *AddDiskReply) String() string {
 func (*AddDiskReply) ProtoMessage() {}
 
 func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[39]
+	mi := &file_provider_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2896,7 @@ func (x *AddDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddDiskReply.ProtoReflect.Descriptor instead.
 func (*AddDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{39}
+	return file_provider_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AddDiskReply) GetDisk() *Disk {
@@ -2826,7 +2919,7 @@ type RemoveDiskRequest struct {
 
 func (x *RemoveDiskRequest) Reset() {
 	*x = RemoveDiskRequest{}
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +2931,7 @@ func (x *RemoveDiskRequest) String() string {
 func (*RemoveDiskRequest) ProtoMessage() {}
 
 func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[40]
+	mi := &file_provider_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +2944,7 @@ func (x *RemoveDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskRequest.ProtoReflect.Descriptor instead.
 func (*RemoveDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{40}
+	return file_provider_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RemoveDiskRequest) GetId() []byte {
@@ -2884,7 +2977,7 @@ type RemoveDiskReply struct {
 
 func (x *RemoveDiskReply) Reset() {
 	*x = RemoveDiskReply{}
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +2989,7 @@ func (x *RemoveDiskReply) String() string {
 func (*RemoveDiskReply) ProtoMessage() {}
 
 func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[41]
+	mi := &file_provider_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3002,7 @@ func (x *RemoveDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDiskReply.ProtoReflect.Descriptor instead.
 func (*RemoveDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{41}
+	return file_provider_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemoveDiskReply) GetStill() string {
@@ -2931,7 +3024,7 @@ type DisksRequest struct {
 
 func (x *DisksRequest) Reset() {
 	*x = DisksRequest{}
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2943,7 +3036,7 @@ func (x *DisksRequest) String() string {
 func (*DisksRequest) ProtoMessage() {}
 
 func (x *DisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[42]
+	mi := &file_provider_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2956,7 +3049,7 @@ func (x *DisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksRequest.ProtoReflect.Descriptor instead.
 func (*DisksRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{42}
+	return file_provider_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DisksRequest) GetGroup() []byte {
@@ -3001,7 +3094,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3106,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[43]
+	mi := &file_provider_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3119,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{43}
+	return file_provider_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Place) GetUse() uint32 {
@@ -3076,7 +3169,7 @@ type DisksReply struct {
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3181,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3194,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -3142,7 +3235,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3154,7 +3247,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3167,7 +3260,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -3198,7 +3291,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3303,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3316,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -3291,7 +3384,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3396,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3409,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -3440,7 +3533,7 @@ type Shortfall struct {
 
 func (x *Shortfall) Reset() {
 	*x = Shortfall{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3545,7 @@ func (x *Shortfall) String() string {
 func (*Shortfall) ProtoMessage() {}
 
 func (x *Shortfall) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3558,7 @@ func (x *Shortfall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
 func (*Shortfall) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Shortfall) GetGroup() []byte {
@@ -3526,13 +3619,14 @@ type Kept struct {
 	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                           // growth of a locked group, in bytes per day; 0: none, or unknown
 	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"` // the retention rule is the default of an earlier version, and nobody has confirmed it
 	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                         // the cluster has replaced such an old default with its current default
+	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`                               // absent from nodes before release 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +3638,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +3651,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3602,6 +3696,13 @@ func (x *Kept) GetAdopted() bool {
 	return false
 }
 
+func (x *Kept) GetRule() *RetentionRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
 type GroupStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3632,7 +3733,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3745,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3758,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3826,7 +3927,7 @@ type LostRange struct {
 
 func (x *LostRange) Reset() {
 	*x = LostRange{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3838,7 +3939,7 @@ func (x *LostRange) String() string {
 func (*LostRange) ProtoMessage() {}
 
 func (x *LostRange) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3851,7 +3952,7 @@ func (x *LostRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRange.ProtoReflect.Descriptor instead.
 func (*LostRange) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LostRange) GetVolume() []byte {
@@ -3887,7 +3988,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +4000,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +4013,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Contact) GetState() string {
@@ -3959,7 +4060,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4072,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4085,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -4051,7 +4152,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4063,7 +4164,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4076,7 +4177,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -4143,7 +4244,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4256,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4269,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -4224,7 +4325,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4337,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4249,7 +4350,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4292,7 +4393,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4304,7 +4405,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4317,7 +4418,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4409,7 +4510,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4522,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4535,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4474,7 +4575,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4486,7 +4587,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4499,7 +4600,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4519,7 +4620,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4632,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4645,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -4569,7 +4670,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4682,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4695,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{61}
+	return file_provider_proto_rawDescGZIP(), []int{62}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -4607,7 +4708,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4720,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4733,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{62}
+	return file_provider_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4652,7 +4753,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4664,7 +4765,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4677,7 +4778,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{63}
+	return file_provider_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4826,7 +4927,15 @@ const file_provider_proto_rawDesc = "" +
 	"\x13DeletePointsRequest\x12&\n" +
 	"\x06points\x18\x01 \x03(\v2\x0e.weir.v1.PointR\x06points\"-\n" +
 	"\x11DeletePointsReply\x12\x18\n" +
-	"\adeleted\x18\x01 \x01(\x04R\adeleted\"H\n" +
+	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\xb7\x01\n" +
+	"\rRetentionRule\x12\x12\n" +
+	"\x04last\x18\x01 \x01(\rR\x04last\x12\x16\n" +
+	"\x06hourly\x18\x02 \x01(\rR\x06hourly\x12\x14\n" +
+	"\x05daily\x18\x03 \x01(\rR\x05daily\x12\x16\n" +
+	"\x06weekly\x18\x04 \x01(\rR\x06weekly\x12\x18\n" +
+	"\amonthly\x18\x05 \x01(\rR\amonthly\x12\x16\n" +
+	"\x06yearly\x18\x06 \x01(\rR\x06yearly\x12\x1a\n" +
+	"\bminutely\x18\a \x01(\rR\bminutely\"H\n" +
 	"\x13SetRetentionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1b\n" +
 	"\tkeep_last\x18\x02 \x01(\rR\bkeepLast\"\x13\n" +
@@ -4989,7 +5098,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12\x1f\n" +
 	"\voldest_lost\x18\x05 \x01(\tR\n" +
 	"oldestLost\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xb3\x01\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xdf\x01\n" +
 	"\x04Kept\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
 	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +
@@ -4997,7 +5106,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x06growth\x18\x04 \x01(\x04R\x06growth\x12\x1f\n" +
 	"\vold_default\x18\x05 \x01(\bR\n" +
 	"oldDefault\x12\x18\n" +
-	"\aadopted\x18\x06 \x01(\bR\aadopted\"\xe5\x05\n" +
+	"\aadopted\x18\x06 \x01(\bR\aadopted\x12*\n" +
+	"\x04rule\x18\x1e \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\"\xe5\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -5131,7 +5241,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),                // 0: weir.v1.Point
 	(*PackRef)(nil),              // 1: weir.v1.PackRef
@@ -5154,55 +5264,56 @@ var file_provider_proto_goTypes = []any{
 	(*NamePointReply)(nil),       // 18: weir.v1.NamePointReply
 	(*DeletePointsRequest)(nil),  // 19: weir.v1.DeletePointsRequest
 	(*DeletePointsReply)(nil),    // 20: weir.v1.DeletePointsReply
-	(*SetRetentionRequest)(nil),  // 21: weir.v1.SetRetentionRequest
-	(*SetRetentionReply)(nil),    // 22: weir.v1.SetRetentionReply
-	(*ReadPointRequest)(nil),     // 23: weir.v1.ReadPointRequest
-	(*ReadPointReply)(nil),       // 24: weir.v1.ReadPointReply
-	(*Extent)(nil),               // 25: weir.v1.Extent
-	(*PointExtentsRequest)(nil),  // 26: weir.v1.PointExtentsRequest
-	(*PointExtentsReply)(nil),    // 27: weir.v1.PointExtentsReply
-	(*LeavesRequest)(nil),        // 28: weir.v1.LeavesRequest
-	(*LeavesReply)(nil),          // 29: weir.v1.LeavesReply
-	(*WaitPointRequest)(nil),     // 30: weir.v1.WaitPointRequest
-	(*WaitPointReply)(nil),       // 31: weir.v1.WaitPointReply
-	(*ExplainPointRequest)(nil),  // 32: weir.v1.ExplainPointRequest
-	(*ExplainedChunk)(nil),       // 33: weir.v1.ExplainedChunk
-	(*ExplainedTotal)(nil),       // 34: weir.v1.ExplainedTotal
-	(*ExplainPointReply)(nil),    // 35: weir.v1.ExplainPointReply
-	(*Disk)(nil),                 // 36: weir.v1.Disk
-	(*DiskStatus)(nil),           // 37: weir.v1.DiskStatus
-	(*AddDiskRequest)(nil),       // 38: weir.v1.AddDiskRequest
-	(*AddDiskReply)(nil),         // 39: weir.v1.AddDiskReply
-	(*RemoveDiskRequest)(nil),    // 40: weir.v1.RemoveDiskRequest
-	(*RemoveDiskReply)(nil),      // 41: weir.v1.RemoveDiskReply
-	(*DisksRequest)(nil),         // 42: weir.v1.DisksRequest
-	(*Place)(nil),                // 43: weir.v1.Place
-	(*DisksReply)(nil),           // 44: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),    // 45: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),      // 46: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),           // 47: weir.v1.NodeStatus
-	(*Shortfall)(nil),            // 48: weir.v1.Shortfall
-	(*Kept)(nil),                 // 49: weir.v1.Kept
-	(*GroupStatus)(nil),          // 50: weir.v1.GroupStatus
-	(*LostRange)(nil),            // 51: weir.v1.LostRange
-	(*Contact)(nil),              // 52: weir.v1.Contact
-	(*StatusRequest)(nil),        // 53: weir.v1.StatusRequest
-	(*GatewayReport)(nil),        // 54: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),          // 55: weir.v1.GroupPolicy
-	(*GroupLag)(nil),             // 56: weir.v1.GroupLag
-	(*StatusReply)(nil),          // 57: weir.v1.StatusReply
-	(*JoinRequest)(nil),          // 58: weir.v1.JoinRequest
-	(*JoinReply)(nil),            // 59: weir.v1.JoinReply
-	(*RemoveRequest)(nil),        // 60: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),          // 61: weir.v1.RemoveReply
-	(*PutPackReply)(nil),         // 62: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),     // 63: weir.v1.FetchPackRequest
-	(*MachineRecord)(nil),        // 64: weir.v1.MachineRecord
-	(*HostRecord)(nil),           // 65: weir.v1.HostRecord
-	(*ChangeMachineRequest)(nil), // 66: weir.v1.ChangeMachineRequest
-	(*ChangeHostRequest)(nil),    // 67: weir.v1.ChangeHostRequest
-	(*ChangeMachineReply)(nil),   // 68: weir.v1.ChangeMachineReply
-	(*ChangeHostReply)(nil),      // 69: weir.v1.ChangeHostReply
+	(*RetentionRule)(nil),        // 21: weir.v1.RetentionRule
+	(*SetRetentionRequest)(nil),  // 22: weir.v1.SetRetentionRequest
+	(*SetRetentionReply)(nil),    // 23: weir.v1.SetRetentionReply
+	(*ReadPointRequest)(nil),     // 24: weir.v1.ReadPointRequest
+	(*ReadPointReply)(nil),       // 25: weir.v1.ReadPointReply
+	(*Extent)(nil),               // 26: weir.v1.Extent
+	(*PointExtentsRequest)(nil),  // 27: weir.v1.PointExtentsRequest
+	(*PointExtentsReply)(nil),    // 28: weir.v1.PointExtentsReply
+	(*LeavesRequest)(nil),        // 29: weir.v1.LeavesRequest
+	(*LeavesReply)(nil),          // 30: weir.v1.LeavesReply
+	(*WaitPointRequest)(nil),     // 31: weir.v1.WaitPointRequest
+	(*WaitPointReply)(nil),       // 32: weir.v1.WaitPointReply
+	(*ExplainPointRequest)(nil),  // 33: weir.v1.ExplainPointRequest
+	(*ExplainedChunk)(nil),       // 34: weir.v1.ExplainedChunk
+	(*ExplainedTotal)(nil),       // 35: weir.v1.ExplainedTotal
+	(*ExplainPointReply)(nil),    // 36: weir.v1.ExplainPointReply
+	(*Disk)(nil),                 // 37: weir.v1.Disk
+	(*DiskStatus)(nil),           // 38: weir.v1.DiskStatus
+	(*AddDiskRequest)(nil),       // 39: weir.v1.AddDiskRequest
+	(*AddDiskReply)(nil),         // 40: weir.v1.AddDiskReply
+	(*RemoveDiskRequest)(nil),    // 41: weir.v1.RemoveDiskRequest
+	(*RemoveDiskReply)(nil),      // 42: weir.v1.RemoveDiskReply
+	(*DisksRequest)(nil),         // 43: weir.v1.DisksRequest
+	(*Place)(nil),                // 44: weir.v1.Place
+	(*DisksReply)(nil),           // 45: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),    // 46: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),      // 47: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),           // 48: weir.v1.NodeStatus
+	(*Shortfall)(nil),            // 49: weir.v1.Shortfall
+	(*Kept)(nil),                 // 50: weir.v1.Kept
+	(*GroupStatus)(nil),          // 51: weir.v1.GroupStatus
+	(*LostRange)(nil),            // 52: weir.v1.LostRange
+	(*Contact)(nil),              // 53: weir.v1.Contact
+	(*StatusRequest)(nil),        // 54: weir.v1.StatusRequest
+	(*GatewayReport)(nil),        // 55: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),          // 56: weir.v1.GroupPolicy
+	(*GroupLag)(nil),             // 57: weir.v1.GroupLag
+	(*StatusReply)(nil),          // 58: weir.v1.StatusReply
+	(*JoinRequest)(nil),          // 59: weir.v1.JoinRequest
+	(*JoinReply)(nil),            // 60: weir.v1.JoinReply
+	(*RemoveRequest)(nil),        // 61: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),          // 62: weir.v1.RemoveReply
+	(*PutPackReply)(nil),         // 63: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),     // 64: weir.v1.FetchPackRequest
+	(*MachineRecord)(nil),        // 65: weir.v1.MachineRecord
+	(*HostRecord)(nil),           // 66: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil), // 67: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),    // 68: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),   // 69: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),      // 70: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -5227,94 +5338,95 @@ var file_provider_proto_depIdxs = []int32{
 	0,  // 19: weir.v1.DeletePointsRequest.points:type_name -> weir.v1.Point
 	0,  // 20: weir.v1.ReadPointRequest.point:type_name -> weir.v1.Point
 	0,  // 21: weir.v1.PointExtentsRequest.point:type_name -> weir.v1.Point
-	25, // 22: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
-	25, // 23: weir.v1.PointExtentsReply.lost:type_name -> weir.v1.Extent
+	26, // 22: weir.v1.PointExtentsReply.extents:type_name -> weir.v1.Extent
+	26, // 23: weir.v1.PointExtentsReply.lost:type_name -> weir.v1.Extent
 	0,  // 24: weir.v1.LeavesRequest.point:type_name -> weir.v1.Point
 	0,  // 25: weir.v1.WaitPointRequest.point:type_name -> weir.v1.Point
 	0,  // 26: weir.v1.WaitPointReply.head:type_name -> weir.v1.Point
 	0,  // 27: weir.v1.ExplainPointRequest.point:type_name -> weir.v1.Point
 	0,  // 28: weir.v1.ExplainPointRequest.since:type_name -> weir.v1.Point
-	33, // 29: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
+	34, // 29: weir.v1.ExplainPointReply.chunks:type_name -> weir.v1.ExplainedChunk
 	3,  // 30: weir.v1.ExplainPointReply.volumes:type_name -> weir.v1.VolumeState
-	34, // 31: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
+	35, // 31: weir.v1.ExplainPointReply.totals:type_name -> weir.v1.ExplainedTotal
 	0,  // 32: weir.v1.ExplainPointReply.since:type_name -> weir.v1.Point
-	36, // 33: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
+	37, // 33: weir.v1.DiskStatus.disk:type_name -> weir.v1.Disk
 	0,  // 34: weir.v1.DiskStatus.point:type_name -> weir.v1.Point
-	25, // 35: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
-	25, // 36: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
-	36, // 37: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
-	36, // 38: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
-	36, // 39: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
-	36, // 40: weir.v1.DisksRequest.inspect:type_name -> weir.v1.Disk
-	37, // 41: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	43, // 42: weir.v1.DisksReply.place:type_name -> weir.v1.Place
+	26, // 35: weir.v1.DiskStatus.conflicts:type_name -> weir.v1.Extent
+	26, // 36: weir.v1.DiskStatus.lost:type_name -> weir.v1.Extent
+	37, // 37: weir.v1.AddDiskRequest.disk:type_name -> weir.v1.Disk
+	37, // 38: weir.v1.AddDiskReply.disk:type_name -> weir.v1.Disk
+	37, // 39: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
+	37, // 40: weir.v1.DisksRequest.inspect:type_name -> weir.v1.Disk
+	38, // 41: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
+	44, // 42: weir.v1.DisksReply.place:type_name -> weir.v1.Place
 	0,  // 43: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	25, // 44: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	48, // 45: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	0,  // 46: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 47: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 48: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	49, // 49: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	52, // 50: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	7,  // 51: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	51, // 52: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	64, // 53: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
-	55, // 54: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	54, // 55: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	56, // 56: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	55, // 57: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	47, // 58: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	50, // 59: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	65, // 60: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	4,  // 61: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 62: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 63: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 64: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	66, // 65: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	67, // 66: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 67: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 68: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 69: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	21, // 70: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	23, // 71: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	26, // 72: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	28, // 73: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	30, // 74: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	32, // 75: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	38, // 76: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	40, // 77: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	42, // 78: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	45, // 79: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	53, // 80: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	58, // 81: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	60, // 82: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 83: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 84: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 85: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 86: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	68, // 87: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	69, // 88: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 89: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 90: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 91: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	22, // 92: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	24, // 93: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	27, // 94: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	29, // 95: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	31, // 96: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	35, // 97: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	39, // 98: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	41, // 99: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	44, // 100: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	46, // 101: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	57, // 102: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	59, // 103: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	61, // 104: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	83, // [83:105] is the sub-list for method output_type
-	61, // [61:83] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	26, // 44: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	49, // 45: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	21, // 46: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
+	0,  // 47: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 48: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 49: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	50, // 50: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	53, // 51: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	7,  // 52: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	52, // 53: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	65, // 54: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	56, // 55: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	55, // 56: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	57, // 57: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	56, // 58: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	48, // 59: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	51, // 60: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	66, // 61: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	4,  // 62: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 63: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 64: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 65: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	67, // 66: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	68, // 67: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 68: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 69: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 70: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	22, // 71: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	24, // 72: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	27, // 73: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	29, // 74: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	31, // 75: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	33, // 76: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	39, // 77: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	41, // 78: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	43, // 79: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	46, // 80: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	54, // 81: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	59, // 82: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	61, // 83: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 84: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 85: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 86: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 87: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	69, // 88: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	70, // 89: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 90: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 91: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 92: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	23, // 93: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	25, // 94: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	28, // 95: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	30, // 96: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	32, // 97: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	36, // 98: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	40, // 99: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	42, // 100: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	45, // 101: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	47, // 102: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	58, // 103: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	60, // 104: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	62, // 105: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	84, // [84:106] is the sub-list for method output_type
+	62, // [62:84] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5323,14 +5435,14 @@ func file_provider_proto_init() {
 		return
 	}
 	file_inventory_proto_init()
-	file_provider_proto_msgTypes[52].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[53].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -249,7 +249,7 @@ func recordGatewayCall(book *contact.Tracker, who port.Identity, r *rpc.StatusRe
 // keptOf describes how far back a group's points reach, and its retention lock. stored is the group's size in bytes.
 func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
-		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted}
+		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted, Rule: convert.FromRetention(s.RuleOf(g.ID))}
 	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
 }
