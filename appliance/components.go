@@ -121,7 +121,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)
-	s.overview.Failbacks = s.failbacks.Unfinished
+	s.overview.Failbacks, s.overview.Places = s.failbacks.Unfinished, s.writtenPlaces
 	s.pair = pairing.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.overview.UnprotectedVMs, s.overview.ClusterFacts = s.vms.Unprotected, s.machines.ClusterFacts

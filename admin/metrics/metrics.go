@@ -133,6 +133,7 @@ func expose(e *exposition, st api.Status) {
 	}
 	out.gauge(startMetric, float64(st.Started.UnixMilli())/1000)
 	out.store(st.Store)
+	out.space(st.Space)
 	out.outage(&st)
 	out.plans(&st)
 	out.pair(st.Pair)

@@ -31,7 +31,7 @@ const (
 
 // everything is a status in which each metric has a sample.
 func everything() api.Status {
-	s := api.Status{Role: api.RoleAll, Groups: []api.Group{{Name: "main", Replication: "on"}}, Store: &api.Store{},
+	s := api.Status{Role: api.RoleAll, Groups: []api.Group{{Name: "main", Replication: "on"}}, Store: &api.Store{}, Space: []api.Space{{Path: "/data"}},
 		Cluster: &api.Cluster{Nodes: []api.Node{{Name: "a"}}}}
 	s.Started = time.Unix(1e9, 0)
 	s.Volumes = []api.Volume{{Name: "v", Size: 1 << 30, Tags: []api.TagCount{{Tag: "LargeData", Ops: 1}}, FirstSync: &api.FirstSync{LeftBytes: 1},

@@ -66,7 +66,7 @@ var All = []Rule{
 	{Name: "node_lacks", Level: "warning", For: time.Minute, NeedsCluster: true, Runbook: "runbooks/node-failures.md#a-node-lacks-points",
 		About: "a provider node lacks recovery points that it should store"},
 	{Name: "capacity", Level: "warning", Limit: 0.9, Unit: "of the file system", Fraction: true, For: time.Minute, Runbook: "runbooks/disk-full.md",
-		About: "how full the file system of the data directory is"},
+		About: "how full a file system is to which the daemon writes"},
 	{Name: "quota", Level: "warning", Limit: 0.9, Unit: "of the quota", Fraction: true, For: 30 * time.Second, Subject: Group, NeedsCluster: true,
 		About: "how much of its quota a group uses", Runbook: "runbooks/disk-full.md#a-group-is-at-its-quota",
 		Consequences: []string{"lock_room", "lag", "log_budget"}},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/forecast"
 )
 
 func (s *Site) clusterPage() *page {
@@ -31,6 +32,7 @@ type clusterView struct {
 	Nodes     []nodeRow
 	Work      []api.Job // running jobs that check or repair stored data
 	Store     *api.Store
+	Space     []api.Space
 	Health    api.Health
 	Volumes   []api.Volume
 	Disks     []api.Disk
@@ -38,25 +40,11 @@ type clusterView struct {
 	Role      api.Role
 }
 
-// forecast predicts when a node's disk will be full.
-type forecast struct {
-	Known bool
-	Free  uint64
-	Size  uint64
-	Used  float64       // percent
-	Rate  float64       // growth in bytes per second
-	Over  time.Duration // the period over which Rate was measured
-	Left  float64       // seconds at that rate; 0 when it does not grow
-}
-
-const (
-	placementEvery = 5 * time.Second
-	forecastLeast  = time.Minute // shortest measurement for a forecast
-)
+const placementEvery = 5 * time.Second
 
 func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 	view := clusterView{Cluster: v.status.Cluster, Store: v.status.Store, Disks: v.status.Disks, Admin: v.viewer.MayAdminister(), Role: v.status.Role,
-		Health: v.status.Health, Volumes: v.status.Volumes}
+		Health: v.status.Health, Volumes: v.status.Volumes, Space: v.status.Space}
 	if view.Cluster != nil {
 		for _, n := range view.Cluster.Nodes {
 			if n.Reachable {
@@ -75,7 +63,7 @@ func clusterParts(ctx context.Context, v *visit) ([]part, error) {
 // nodeRow is a node with the forecast for its disk.
 type nodeRow struct {
 	api.Node
-	Forecast forecast
+	Forecast api.Space
 }
 
 // checkingKinds are the jobs that check or repair what is stored.
@@ -92,19 +80,14 @@ func runningChecks(all []api.Job) (out []api.Job) {
 }
 
 // forecastNode computes the forecast for a node's disk from its recent growth.
-func (h *history) forecastNode(n api.Node) forecast {
+func (h *history) forecastNode(n api.Node) api.Space {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r := h.mu.nodes[n.Name]
-	if r == nil {
-		r = &ring[storeSample]{}
-	}
-	return forecastOf(n.DiskBytes, n.FreeBytes, r)
+	return h.mu.nodes[n.Name].Extrapolate(api.Space{SizeBytes: n.DiskBytes, FreeBytes: n.FreeBytes})
 }
 
 // recordStoresLocked records the disk usage of all nodes.
 func (h *history) recordStoresLocked(st api.Status) {
-	h.mu.stored = st.Now
 	if st.Cluster == nil {
 		return
 	}
@@ -114,34 +97,9 @@ func (h *history) recordStoresLocked(st api.Status) {
 		if n.DiskBytes == 0 {
 			continue // the node is unreachable or does not report its usage
 		}
-		r := h.mu.nodes[n.Name]
-		if r == nil {
-			r = &ring[storeSample]{kept: storeKept}
-			h.mu.nodes[n.Name] = r
-		}
-		r.add(storeSample{st.Now, n.DiskBytes - n.FreeBytes})
+		trend := h.mu.nodes[n.Name]
+		trend.Add(st.Now, n.DiskBytes-n.FreeBytes)
+		h.mu.nodes[n.Name] = trend
 	}
-	maps.DeleteFunc(h.mu.nodes, func(name string, _ *ring[storeSample]) bool { return !there[name] })
-}
-
-// forecastOf extrapolates the samples to the time when the disk is full.
-func forecastOf(size, free uint64, samples *ring[storeSample]) forecast {
-	f := forecast{Known: size > 0, Free: free, Size: size}
-	if f.Known {
-		f.Used = 100 * (1 - float64(f.Free)/float64(f.Size))
-	}
-	var first, last storeSample
-	samples.each(func(s storeSample) {
-		if first.At.IsZero() {
-			first = s
-		}
-		last = s
-	})
-	f.Over = last.At.Sub(first.At).Round(time.Second)
-	if f.Over < forecastLeast || last.Bytes <= first.Bytes {
-		return f
-	}
-	f.Rate = float64(last.Bytes-first.Bytes) / f.Over.Seconds()
-	f.Left = float64(f.Free) / f.Rate
-	return f
+	maps.DeleteFunc(h.mu.nodes, func(name string, _ forecast.Trend) bool { return !there[name] })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/forecast"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -28,6 +29,7 @@ func (s *Site) functions() template.FuncMap {
 		"count":         func(n any) string { return humanize.Comma(int64(min(toUint(n), 1<<62))) },
 		"plural":        func(n int, noun string) string { return english.Plural(n, noun, "") },
 		"rate":          func(n any) string { return rateText(toFloat(n)) },
+		"space":         forecast.Text,
 		"span":          spanText,
 		"lag":           lagText,
 		"grouplag":      groupLagText,

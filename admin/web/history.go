@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/forecast"
 )
 
 const (
@@ -23,8 +24,7 @@ type history struct {
 		sync.Mutex
 		volumes map[string]*volumeHistory
 		groups  map[string]*ring[wireSample]
-		nodes   map[string]*ring[storeSample] // disk usage of each node of the cluster
-		stored  time.Time                     // when the last disk usage was sampled
+		nodes   map[string]forecast.Trend // disk usage of each node of the cluster
 	}
 }
 
@@ -47,17 +47,6 @@ type wireSample struct {
 	At         time.Time
 	Sent, Host uint64
 }
-
-// storeSample is a sample of a node's disk usage.
-type storeSample struct {
-	At    time.Time
-	Bytes uint64
-}
-
-const (
-	storeEvery = 30 * time.Second
-	storeKept  = 240 // two hours
-)
 
 type volumeHistory struct {
 	last    api.Volume
@@ -95,7 +84,7 @@ func newHistory() *history {
 	h := &history{}
 	h.mu.volumes = map[string]*volumeHistory{}
 	h.mu.groups = map[string]*ring[wireSample]{}
-	h.mu.nodes = map[string]*ring[storeSample]{}
+	h.mu.nodes = map[string]forecast.Trend{}
 	return h
 }
 
@@ -131,9 +120,7 @@ func (h *history) record(st api.Status) {
 		}
 		r.add(wireSample{st.Now, g.Wire.SentBytes, g.Wire.HostBytes})
 	}
-	if st.Now.Sub(h.mu.stored) >= storeEvery {
-		h.recordStoresLocked(st)
-	}
+	h.recordStoresLocked(st)
 	for id := range h.mu.volumes {
 		if !there[id] {
 			delete(h.mu.volumes, id)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/forecast"
 )
 
 func TestHistory(t *testing.T) {
@@ -139,15 +140,15 @@ func TestForecastOfNodes(t *testing.T) {
 	for range 11 {
 		h.record(api.Status{Now: now, Cluster: &api.Cluster{Nodes: nodes}})
 		nodes[0].FreeBytes -= 10
-		now = now.Add(storeEvery)
+		now = now.Add(forecast.SampleEvery)
 	}
-	if f := h.forecastNode(nodes[0]); f.Left != 1470 || !f.Known {
+	if f := h.forecastNode(nodes[0]); f.FullSeconds != 1470 || f.SizeBytes == 0 {
 		t.Errorf("%+v, want 490 bytes at 10 in 30 s", f)
 	}
-	if f := h.forecastNode(nodes[1]); f.Left != 0 || !f.Known {
+	if f := h.forecastNode(nodes[1]); f.FullSeconds != 0 || f.SizeBytes == 0 {
 		t.Errorf("a disk that does not fill: %+v", f)
 	}
-	if f := h.forecastNode(nodes[2]); f.Known {
+	if f := h.forecastNode(nodes[2]); f.SizeBytes != 0 {
 		t.Errorf("a node that tells nothing: %+v", f)
 	}
 	h.record(api.Status{Now: now, Cluster: &api.Cluster{Nodes: nodes[1:]}})

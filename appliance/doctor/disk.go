@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/appliance/certs"
@@ -19,8 +18,6 @@ import (
 const (
 	syncs             = 50
 	syncSlow          = 20 * time.Millisecond // median
-	freeMin           = 1 << 30
-	freeFraction      = 0.1
 	certExpiryWarning = 14 * 24 * time.Hour
 	syncBounds        = 5 * time.Second // time limit for all syncs together
 )
@@ -58,7 +55,6 @@ func (r *report) disk(ctx context.Context, data string) {
 		f.name, f.level, f.why = fmt.Sprintf("a file system of type %#x", st.Type), Note, "Weir is tested with ext4 and XFS"
 	}
 	r.add("disk", f.level, f.why, "%s is on %s", dir, f.name)
-	r.space(dir, st.Bavail*uint64(st.Bsize), st.Blocks*uint64(st.Bsize))
 	if isRotational(dir) {
 		r.add("disk", Note, "put the data directory on an SSD if flushes are slow", "%s is on a rotating disk", dir)
 	}
@@ -71,18 +67,6 @@ func (r *report) disk(ctx context.Context, data string) {
 			"4 KiB and fdatasync take %v in %s (median of %d)", took.Round(10*time.Microsecond), dir, syncs)
 	default:
 		r.add("disk", OK, "", "4 KiB and fdatasync take %v (median of %d)", took.Round(10*time.Microsecond), syncs)
-	}
-}
-
-func (r *report) space(dir string, free, size uint64) {
-	const action = "free some space; without it, the hosts' writes wait and then fail"
-	switch {
-	case free < freeMin:
-		r.add("disk", Error, action, "%s has %s left", dir, humanize.IBytes(free))
-	case float64(free) < freeFraction*float64(size):
-		r.add("disk", Warning, action, "%s has %s left of %s", dir, humanize.IBytes(free), humanize.IBytes(size))
-	default:
-		r.add("disk", OK, "", "%s has %s left of %s", dir, humanize.IBytes(free), humanize.IBytes(size))
 	}
 }
 

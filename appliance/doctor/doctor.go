@@ -57,6 +57,7 @@ func Examine(ctx context.Context, opt Options) []Finding {
 
 func (r *report) dataDirectory(ctx context.Context, c config.Config) {
 	r.disk(ctx, c.Data)
+	r.space(measureSpace(ctx, c))
 	r.certificates(c)
 	r.permissions(c.Data)
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 )
@@ -97,8 +98,8 @@ func TestThresholds(t *testing.T) {
 		want string
 	}{
 		{func(r *report) { r.files(1024) }, Error}, {func(r *report) { r.files(10000) }, Warning}, {func(r *report) { r.files(1 << 20) }, OK},
-		{func(r *report) { r.space("/", 1<<29, 1<<40) }, Error}, {func(r *report) { r.space("/", 2<<30, 1<<40) }, Warning},
-		{func(r *report) { r.space("/", 1<<39, 1<<40) }, OK},
+		{func(r *report) { r.space(dataSpace(1 << 29)) }, Error}, {func(r *report) { r.space(dataSpace(2 << 30)) }, Warning},
+		{func(r *report) { r.space(dataSpace(1 << 39)) }, OK},
 	} {
 		var r report
 		tc.look(&r)
@@ -106,4 +107,8 @@ func TestThresholds(t *testing.T) {
 			t.Errorf("%+v, want %s", r.findings, tc.want)
 		}
 	}
+}
+
+func dataSpace(free uint64) []api.Space {
+	return []api.Space{{Path: "/", Uses: []string{api.SpaceData}, FreeBytes: free, SizeBytes: 1 << 40}}
 }

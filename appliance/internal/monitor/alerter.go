@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -68,8 +66,10 @@ func (a *Alerter) Start() error {
 		a.Sender.Close()
 		return nil
 	})
-	a.proc.Closers.Every("alerts", alertsEvery, func(context.Context) {
+	a.overview.measureSpace(context.Background())
+	a.proc.Closers.Every("alerts", alertsEvery, func(ctx context.Context) {
 		if a.proc.Phase() == api.HealthOK {
+			a.overview.measureSpace(ctx)
 			a.Evaluate(time.Now())
 		}
 	})
@@ -136,7 +136,7 @@ func (a *Alerter) lagRules(groups []api.Group) map[string]alerts.Rule {
 }
 
 func (a *Alerter) facts(now time.Time) *alerts.Facts {
-	f := &alerts.Facts{Now: now, Status: a.overview.Status(), Lag: make(map[string]api.Lag), Space: make(map[string]alerts.Space),
+	f := &alerts.Facts{Now: now, Status: a.overview.Status(), Lag: make(map[string]api.Lag),
 		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
 	if a.proc.HasGateway() {
 		for _, g := range a.groups.Serving() {
@@ -144,9 +144,6 @@ func (a *Alerter) facts(now time.Time) *alerts.Facts {
 		}
 		a.sample(f)
 		f.Twins = a.hosts.DuplicateInitiators(now)
-	}
-	if space, err := spaceOf(a.proc.Config.Data); err == nil {
-		f.Space[a.proc.Config.Data] = space
 	}
 	if a.OverdueScrubs != nil {
 		f.Scrubs = a.OverdueScrubs()
@@ -216,15 +213,6 @@ func (a *Alerter) certificates(now time.Time) map[string]time.Time {
 		}
 	}
 	return a.ends
-}
-
-func spaceOf(dir string) (alerts.Space, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return alerts.Space{}, err
-	}
-	unit := uint64(st.Bsize)
-	return alerts.Space{Used: (st.Blocks - st.Bavail) * unit, Size: st.Blocks * unit}, nil
 }
 
 // SetMismatch records that the data of a subject is damaged or differs between gateway and provider. An empty text clears that.

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
+	"github.com/weirstor/weir/appliance/space"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore"
@@ -23,7 +25,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Overview describes the whole system from the cached state of other components. It has no state of its own.
+// Overview describes the whole system from the cached state of other components.
 type Overview struct {
 	proc    *daemon.Process
 	cluster *cluster.Client
@@ -33,6 +35,7 @@ type Overview struct {
 	hosts   Hosts
 	version string
 	checks  []func() api.Health
+	space   space.Watch
 
 	Plans func() []api.PlanSummary // set before the start
 	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
@@ -40,11 +43,17 @@ type Overview struct {
 	Failbacks      func() []api.FailbackRun   // set before the start
 	UnprotectedVMs func() []api.UnprotectedVM // set before the start
 
+	Places func(context.Context) []space.Place // to which the process writes; set before the start
+
 	ClusterFacts func(*rpc.StatusReply, []*rpc.DiskStatus, []api.PlanSummary) []judge.Facts // set before the start
 }
 
 // AddChecks adds the health of further components, which are asked once the process has started. Call it before that.
 func (s *Overview) AddChecks(checks ...func() api.Health) { s.checks = append(s.checks, checks...) }
+
+func (s *Overview) measureSpace(ctx context.Context) {
+	s.space.Measure(s.proc.Clock.Now(), s.Places(ctx))
+}
 
 // Hosts reports on the hosts that are attached to the frontends.
 type Hosts interface {
@@ -184,7 +193,7 @@ func (s *Overview) Status() api.Status {
 		st.Health = s.health(&st)
 		return st
 	}
-	st.Store = describeStore(s.cluster.LocalNode, s.proc.Config.Data)
+	st.Store, st.Space = describeStore(s.cluster.LocalNode, s.proc.Config.Data), s.space.Latest()
 	st.UnprotectedVMs, st.Failbacks = s.UnprotectedVMs(), s.Failbacks()
 	seen, disks, _ := s.cluster.Latest()
 	if seen != nil {

@@ -53,7 +53,8 @@ type Service struct {
 	known      []*rpc.GroupStatus // the groups with machines, as of the cluster's latest answer; nil before the first
 	problems   map[string]problem // by the VM's UUID
 
-	homes sync.Map // the cachedHome of each protected machine
+	homes   sync.Map // the cachedHome of each protected machine
+	scratch scratchUse
 
 	changed     chan struct{} // signalled when a scan is due
 	unprotected atomic.Pointer[[]api.UnprotectedVM]
@@ -134,6 +135,7 @@ func (s *Service) run(machine string, r record) {
 		defer s.scheduleScan()
 		defer close(p.done)
 		defer cancel()
+		defer s.scratch.begin(p)()
 		source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
 		_ = source.Tidy(ctx) // the first round repeats it and reports the error
 		err := protect.Run(ctx, protect.Options{Machine: machine, Source: siteSource{source, s, machine, r.QMP != ""}, Target: s.protections, Logger: s.proc.Log})

@@ -118,7 +118,8 @@ func TestEachRule(t *testing.T) {
 				Quota: &api.Quota{Bytes: 100, Held: 90}}},
 			Disks:   []api.Disk{{Volume: "v", Place: "/d", State: "clean"}},
 			Cluster: &api.Cluster{Nodes: []api.Node{{Name: "n1", Reachable: true}}},
-		}, Lag: map[string]api.Lag{"main": {LagSeconds: 2, Bottleneck: api.LagSource}}, Space: map[string]Space{"/data": {50, 100}},
+			Space:   []api.Space{{Path: "/data", SizeBytes: 100, FreeBytes: 50}},
+		}, Lag: map[string]api.Lag{"main": {LagSeconds: 2, Bottleneck: api.LagSource}},
 			Certificates: map[string]time.Time{"node.crt": start.AddDate(0, 1, 0)}}
 	}
 	for want, spoil := range map[string]func(f *Facts){
@@ -144,7 +145,7 @@ func TestEachRule(t *testing.T) {
 		api.RuleMismatch:    func(f *Facts) { f.Mismatch = map[string]string{"volume v": "differs"} },
 		api.RuleConflict:    func(f *Facts) { f.Status.Disks[0].State = "conflict" },
 		api.FaultNodeDown:   func(f *Facts) { f.Status.Cluster.Nodes[0].Reachable = false },
-		api.RuleCapacity:    func(f *Facts) { f.Space["/data"] = Space{91, 100} },
+		api.RuleCapacity:    func(f *Facts) { f.Status.Space[0].FreeBytes = 9 },
 		api.RuleQuota:       func(f *Facts) { f.Status.Groups[0].Quota.Held = 91 },
 		api.RuleCertificate: func(f *Facts) { f.Certificates["node.crt"] = start.AddDate(0, 0, 13) },
 		api.RuleScrambled: func(f *Facts) {

@@ -23,13 +23,9 @@ type Facts struct {
 	Mismatch     map[string]string  // description of a content mismatch, by group or node
 	Scrubs       map[string]string  // why a scheduled scrub is overdue, by what it reads
 	Certificates map[string]time.Time
-	Space        map[string]Space  // by directory
 	Scrambled    map[string]Rise   // by volume
 	Twins        map[string]string // machines that share an initiator name, by that name and volume
 }
-
-// Space is the usage of a file system, in bytes.
-type Space struct{ Used, Size uint64 }
 
 // Evaluate returns the observations of all rules for f.
 func Evaluate(f *Facts) (out []Observation) {
@@ -50,11 +46,8 @@ func Evaluate(f *Facts) (out []Observation) {
 	if c := f.Status.Cluster; c != nil {
 		out = append(out, observeNodes(c)...)
 	}
-	for dir, s := range f.Space {
-		if s.Size > 0 {
-			see(api.RuleCapacity, dir, float64(s.Used)/float64(s.Size), api.Step("free space on it, or keep fewer recovery points", "weir snapshot retention VOLUME"),
-				"the file system of %s has %s free of %s", dir, humanize.IBytes(s.Size-s.Used), humanize.IBytes(s.Size))
-		}
+	for _, s := range f.Status.Space {
+		out = append(out, observeSpace(s))
 	}
 	for file, end := range f.Certificates {
 		verb := "expires"

@@ -105,6 +105,7 @@ func statusSections(s api.Status, width int) []section {
 				p.Line("%s", noticeText(n))
 			}
 		}), minLines: 1, moreCommand: "weir alert list"},
+		{lines: renderLines(func(p *output.Printer) { showSpace(p, s.Space) }), moreCommand: "weir doctor"},
 		groupSection(s),
 		{lines: renderLines(func(p *output.Printer) {
 			for _, v := range s.Volumes {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/forecast"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -90,6 +91,7 @@ func showStatus(p *output.Printer, s api.Status) {
 		p.Row("  pair", s.Pair.Role+"; "+s.Pair.Summary())
 	}
 	showStore(p, s.Store)
+	showSpace(p, s.Space)
 	if machines := s.Protections(); len(machines) > 0 {
 		p.Line("")
 		render.Protections(p, machines)
@@ -229,5 +231,11 @@ func showStore(p *output.Printer, s *api.Store) {
 		if b.Error != "" {
 			p.Row("  bucket fails", b.Error)
 		}
+	}
+}
+
+func showSpace(p *output.Printer, all []api.Space) {
+	for _, u := range all {
+		p.Row("  space", forecast.Name(u)+": "+forecast.Text(u))
 	}
 }

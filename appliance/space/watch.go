@@ -1,0 +1,125 @@
+package space
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/forecast"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
+)
+
+// Place is a file or directory to which the daemon writes. Devices, network addresses and missing files are ignored.
+type Place struct{ Path, Use string }
+
+// Configured returns the places that a configuration names, the data directory first. Its large subdirectories may be mount points.
+func Configured(c config.Config) []Place {
+	places := []Place{{c.Data, api.SpaceData}, {filepath.Join(c.Data, "groups"), api.SpaceData}, {filepath.Join(c.Data, "provider"), api.SpaceData},
+		{filepath.Join(c.Data, "clones"), api.SpaceClones}, {c.Scratch, api.SpaceScratch}}
+	for _, path := range c.DiskPlaces {
+		places = append(places, Place{path, api.SpaceStandby})
+	}
+	return places
+}
+
+// patience is how long Measure waits for the file systems. A network file system may not answer for hours.
+const patience = time.Second
+
+// Watch keeps the latest measurements. The zero value is ready.
+type Watch struct {
+	probes map[string]*probe         // by path
+	trends map[uint64]forecast.Trend // by device
+
+	mu     sync.Mutex // also guards the fields of the probes
+	latest []api.Space
+}
+
+// probe is the latest measurement of one path.
+type probe struct {
+	running bool
+	device  uint64
+	space   reserve.Space
+}
+
+// Latest returns the result of the latest Measure, which the caller must not modify. It is safe for concurrent use.
+func (w *Watch) Latest() []api.Space {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.latest
+}
+
+// Measure describes each file system once, under the first of its places. Calls must not overlap.
+func (w *Watch) Measure(now time.Time, places []Place) {
+	select {
+	case <-w.startProbes(places):
+	case <-time.After(patience):
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var all []api.Space
+	index, trends := map[uint64]int{}, map[uint64]forecast.Trend{}
+	for _, place := range places {
+		p := w.probes[place.Path]
+		switch i, listed := index[p.device]; {
+		case p.space.Size == 0:
+		case !listed:
+			s, trend := p.space, w.trends[p.device]
+			trend.Add(now, uint64(s.Size-s.Free))
+			index[p.device], trends[p.device] = len(all), trend
+			all = append(all, trend.Extrapolate(api.Space{Path: s.Path, Uses: []string{place.Use},
+				SizeBytes: uint64(s.Size), FreeBytes: uint64(s.Free), ReserveBytes: uint64(s.Reserve())}))
+		case !slices.Contains(all[i].Uses, place.Use):
+			all[i].Uses = append(all[i].Uses, place.Use)
+		}
+	}
+	w.latest, w.trends = all, trends
+}
+
+// startProbes measures each path in a goroutine of its own, unless the previous one is still blocked in the kernel.
+func (w *Watch) startProbes(places []Place) (finished <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var started sync.WaitGroup
+	probes, done := map[string]*probe{}, make(chan struct{})
+	for _, place := range places {
+		p := cmp.Or(probes[place.Path], w.probes[place.Path], new(probe))
+		if probes[place.Path] = p; p.running {
+			continue
+		}
+		p.running = true
+		started.Go(func() {
+			result := measure(place.Path)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			*p = result
+		})
+	}
+	w.probes = probes
+	go func() {
+		started.Wait()
+		close(done)
+	}()
+	return done
+}
+
+func measure(path string) probe {
+	info, err := os.Stat(path)
+	if err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+		return probe{}
+	}
+	if info.IsDir() && strings.HasPrefix(path+"/", "/dev/") && !strings.HasPrefix(path, "/dev/shm") { // such as that of a volume group
+		return probe{}
+	}
+	p := probe{device: info.Sys().(*syscall.Stat_t).Dev, space: reserve.Measure(path)}
+	if !info.IsDir() { // an alert keeps its subject when files come and go
+		p.space.Path = filepath.Dir(path)
+	}
+	return p
+}
