@@ -378,6 +378,7 @@ type MachineWriter struct {
 	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
 	Operation     string                 `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"` // restore or failback
 	Point         string                 `protobuf:"bytes,3,opt,name=point,proto3" json:"point,omitempty"`         // the end of the point of a restore, in decimal
+	Only          []string               `protobuf:"bytes,4,rep,name=only,proto3" json:"only,omitempty"`           // the disks to which a restore is limited
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +432,13 @@ func (x *MachineWriter) GetPoint() string {
 		return x.Point
 	}
 	return ""
+}
+
+func (x *MachineWriter) GetOnly() []string {
+	if x != nil {
+		return x.Only
+	}
+	return nil
 }
 
 // MachineHome is where a machine runs unless it has been failed over or cut over. A gateway supplies it, so no other computer may act on
@@ -1058,11 +1066,12 @@ const file_inventory_proto_rawDesc = "" +
 	"\bcompared\x18\n" +
 	" \x01(\x03R\bcompared\x12/\n" +
 	"\tsightings\x18\v \x03(\v2\x11.weir.v1.SightingR\tsightings\x12.\n" +
-	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\"]\n" +
+	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\"q\n" +
 	"\rMachineWriter\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
-	"\x05point\x18\x03 \x01(\tR\x05point\"\xe4\x01\n" +
+	"\x05point\x18\x03 \x01(\tR\x05point\x12\x12\n" +
+	"\x04only\x18\x04 \x03(\tR\x04only\"\xe4\x01\n" +
 	"\vMachineHome\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +

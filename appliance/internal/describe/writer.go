@@ -40,6 +40,9 @@ func HalfWritten(m *rpc.MachineRecord) string {
 
 // HalfWrittenAction returns the advice for HalfWritten.
 func HalfWrittenAction(m *rpc.MachineRecord) string {
-	return api.Step("to finish it, run at gateway "+Writer(m)+" or, if that host is lost, at another gateway of its site",
-		shell.Join("weir", "restore", m.GetName(), "--at", cmp.Or(m.GetWriter().GetPoint(), api.LatestPoint)))
+	words := []string{"weir", "restore", m.GetName(), "--at", cmp.Or(m.GetWriter().GetPoint(), api.LatestPoint)}
+	for _, disk := range m.GetWriter().GetOnly() {
+		words = append(words, "--only", disk)
+	}
+	return api.Step("to make the disks whole, run at gateway "+Writer(m)+" or, if that host is lost, at another gateway of its site", shell.Join(words...))
 }
