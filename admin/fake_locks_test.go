@@ -13,3 +13,11 @@ func (f *fake) Lock(_ context.Context, group string) (api.Lock, error) {
 func (f *fake) SetLock(_ context.Context, group string, in api.LockSet) (api.Lock, error) {
 	return api.Lock{Group: group, Days: in.Days}, nil
 }
+
+func (f *fake) MinimumRetention(context.Context) (api.MinimumRetention, error) {
+	return api.MinimumRetention{}, nil
+}
+
+func (f *fake) SetMinimumRetention(_ context.Context, in api.MinimumRetentionSet) (api.MinimumRetention, error) {
+	return api.MinimumRetention{Days: in.Days}, nil
+}

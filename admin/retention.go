@@ -28,6 +28,9 @@ type Locks interface {
 	Lock(ctx context.Context, group string) (api.Lock, error)
 	// SetLock replaces a group's lock or, in a dry run, reports the space that it needs. At a gateway it returns api.ErrForbidden.
 	SetLock(ctx context.Context, group string, l api.LockSet) (api.Lock, error)
+	MinimumRetention(ctx context.Context) (api.MinimumRetention, error)
+	// SetMinimumRetention changes the lock that all groups have. At a gateway it returns api.ErrForbidden.
+	SetMinimumRetention(ctx context.Context, m api.MinimumRetentionSet) (api.MinimumRetention, error)
 }
 
 // Pins lists and releases the pins that protect recovery points from deletion.
@@ -35,6 +38,15 @@ type Pins interface {
 	Pins(ctx context.Context) ([]api.Pin, error)
 	// ReleasePin returns api.ErrConflict for a pin that this daemon still needs.
 	ReleasePin(ctx context.Context, id string) error
+}
+
+// checkShorten lets only a local caller shorten a lock. An attacker at the source site may have found the provider site's passwords there.
+func checkShorten(ctx context.Context, shorten bool, what string) error {
+	if !shorten || auth.From(ctx).Via == auth.ViaLocal {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: %s cannot be shortened with a login or an API token", api.ErrForbidden, what),
+		"run the command as root on the machine of a provider node")
 }
 
 func retentionRoutes(b Backend) []*route {
@@ -55,12 +67,19 @@ func retentionRoutes(b Backend) []*route {
 			return b.Locks.Lock(ctx, in.Group)
 		}),
 		jsonRoute(calls.SetLock, func(ctx context.Context, in calls.ToGroup[api.LockSet]) (api.Lock, error) {
-			// An attacker at the source site may have found the provider site's passwords there.
-			if in.Body.Shorten && auth.From(ctx).Via != auth.ViaLocal {
-				return api.Lock{}, api.Advise(fmt.Errorf("%w: a lock cannot be shortened with a login or an API token", api.ErrForbidden),
-					"run the command as root on the machine of a provider node")
+			if err := checkShorten(ctx, in.Body.Shorten, "a lock"); err != nil {
+				return api.Lock{}, err
 			}
 			return b.Locks.SetLock(ctx, in.Group, in.Body)
+		}),
+		jsonRoute(calls.GetMinimumRetention, func(ctx context.Context, _ calls.None) (api.MinimumRetention, error) {
+			return b.Locks.MinimumRetention(ctx)
+		}),
+		jsonRoute(calls.SetMinimumRetention, func(ctx context.Context, in calls.With[api.MinimumRetentionSet]) (api.MinimumRetention, error) {
+			if err := checkShorten(ctx, in.Body.Shorten, "the minimum retention"); err != nil {
+				return api.MinimumRetention{}, err
+			}
+			return b.Locks.SetMinimumRetention(ctx, in.Body)
 		}),
 		jsonRoute(calls.ListPins, func(ctx context.Context, _ calls.None) (api.PinList, error) {
 			items, err := b.Pins.Pins(ctx)

@@ -65,7 +65,7 @@ func (n *Node) newServices() (s services) {
 // combines them for registration. A missing or ambiguous method is a compile error.
 func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 	s, m := n.services, n.members
-	g := interceptor.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.log)
+	g := interceptor.New(n.ctx, n.raft, m, s.clones, n.opt.Audit, n.opt.Now, n.log)
 	n.server = grpc.NewServer(append(rpc.ServerOptions(),
 		grpc.Creds(port.Credentials{TransportCredentials: credentials.NewTLS(n.opt.TLS)}),
 		grpc.MaxConcurrentStreams(callsAtOncePerConn),

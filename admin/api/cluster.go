@@ -8,6 +8,8 @@ type Cluster struct {
 	Nodes   []Node `json:"nodes"`
 
 	Faults []ClusterFault `json:"faults,omitempty" doc:"what is wrong with the nodes, the worst first"`
+
+	MinimumRetention MinimumRetention `json:"minimum_retention,omitzero" doc:"absent: none"`
 }
 
 // ClusterFault is a problem with the nodes of a cluster.

@@ -12,10 +12,16 @@ type Kept struct {
 	LockedPoints uint32    `json:"locked_points"`
 	GrowthBytes  int64     `json:"growth_bytes,omitempty" doc:"for a locked group: daily growth of its stored data, estimated from the last day"`
 	Note         string    `json:"note,omitempty" doc:"how an upgrade has changed the retention rule, or which change it recommends"`
+
+	MinimumDays uint32          `json:"minimum_days,omitempty" doc:"the cluster's minimum retention, which also locks points"`
+	Refused     RefusedDeletion `json:"refused_deletion,omitzero" doc:"the latest one of the last 24 hours"`
 }
 
 // LockText describes the lock.
 func (k Kept) LockText() string {
+	if k.LockDays == 0 && k.MinimumDays > 0 {
+		return fmt.Sprintf("the cluster's %d-day minimum retention (locked points: %d)", k.MinimumDays, k.LockedPoints)
+	}
 	switch k.LockDays {
 	case 0:
 		return "no lock"

@@ -12,6 +12,7 @@ const (
 	RuleCapacity           = "capacity"
 	RuleQuota              = "quota"
 	RuleLockedQuota        = "lock_room"
+	RuleDeletionRefused    = "deletion_refused"
 	RuleCertificate        = "certificate"
 	RuleScrambled          = "scrambled"
 	RuleDuplicateInitiator = "initiator_name"

@@ -27,6 +27,13 @@ var (
 		Summary: "At a provider node: set the lock of a group, or show how much space it needs",
 		State:   part(GetLock, func(l api.Lock) any { return fields{"days": l.Days, "quota_bytes": l.QuotaBytes} })})
 
+	GetMinimumRetention = declare[None, api.MinimumRetention]("getMinimumRetention", "GET /cluster/retention", Spec{
+		Summary: "For how many days the cluster keeps recovery points of every group"})
+
+	SetMinimumRetention = declare[With[api.MinimumRetentionSet], api.MinimumRetention]("setMinimumRetention", "PUT /cluster/retention", Spec{
+		Summary: "At a provider node: set the minimum retention of all groups", Role: Admin,
+		State: whole(GetMinimumRetention)})
+
 	ListPins = declare[None, api.PinList]("listPins", "GET /pins", Spec{
 		Summary: "The pins, which keep retention from deleting points"})
 

@@ -76,6 +76,8 @@ var All = []Rule{
 		About: "days since a certificate expired; -14 is two weeks before it expires", Consequences: []string{"provider_unreachable", "lag", "log_budget"}},
 	{Name: "scrambled", Level: "error", Limit: 64 << 20, Unit: "bytes in 5 minutes", Subject: Volume, Runbook: "runbooks/ransomware.md",
 		About: "compressible data was overwritten with incompressible data, as ransomware does"},
+	{Name: "deletion_refused", Level: "error", Subject: Group, Judged: true, NeedsCluster: true, AboutRecovery: true, Runbook: "runbooks/ransomware.md#a-deletion-was-refused",
+		About: "in the last 24 hours, a gateway has tried to delete recovery points that the minimum retention keeps"},
 	{Name: "initiator_name", Level: "error", Runbook: "guide/attach.md#one-writer-at-a-time",
 		About: "two hosts use a volume under one initiator name, so the gateway cannot tell them apart"},
 	// A disk that cannot be opened when it is added is removed within seconds, and its command reports that.

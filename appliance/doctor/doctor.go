@@ -60,6 +60,7 @@ func (r *report) dataDirectory(ctx context.Context, c config.Config) {
 	r.space(measureSpace(ctx, c))
 	r.certificates(c)
 	r.permissions(c.Data)
+	r.minimumRetention(ctx, c.Data)
 }
 
 // Worst returns the most severe level among the findings.

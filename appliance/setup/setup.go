@@ -144,6 +144,9 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	if err := errors.Join(p.allowSockets(), p.start(ctx, node)); err != nil {
 		return nil, err
 	}
+	if node.identity == nil {
+		p.setMinimumRetention()
+	}
 	if gateway.identity == nil {
 		p.add(func(ctx context.Context) error {
 			t, err := createToken(ctx, "")

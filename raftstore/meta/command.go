@@ -70,6 +70,10 @@ const (
 	KindChangeMachine Kind = 140
 	KindChangeHost    Kind = 141
 	KindPrefer        Kind = 145
+
+	KindSetMinimumRetention Kind = 150
+	KindRecordRefusal       Kind = 151
+	KindForceDeletePoints   Kind = 152
 )
 
 // Command is one change of the State.
@@ -176,6 +180,12 @@ func (*Assign) Kind() Kind       { return KindAssign }
 
 func newCommand(k Kind) Command {
 	switch k {
+	case KindSetMinimumRetention:
+		return &SetMinimumRetention{}
+	case KindRecordRefusal:
+		return &RecordRefusal{}
+	case KindForceDeletePoints:
+		return &ForceDeletePoints{}
 	case KindChangeMachine:
 		return &ChangeMachine{}
 	case KindPrefer:

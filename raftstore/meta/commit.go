@@ -63,5 +63,27 @@ func (m *Commit) makePoint(s *State, c *chain.Commit, whole []byte, by int64) Re
 		g.dropShifts()
 		g.shifts = append(g.shifts, shift{from: g.numbers + 1, by: by})
 	}
-	return Result{Point: g.append(c, string(whole), s.nextTime(g, c.Time)), Commit: c}
+	e = g.append(c, string(whole), s.nextTime(g, c.Time))
+	if s.minimum.days > 0 && len(g.lock.points) == 0 { // a new group is not exposed until the next Tick
+		s.advanceLock(g, 0)
+	}
+	return Result{Point: e, Commit: c}
+}
+
+// Limits that keep a group's record in a snapshot below maxRecordBytes, beyond which no node could restart. Only the leader checks them,
+// because earlier builds apply commands without them.
+const (
+	namesMax     = 1 << 17
+	timelinesMax = 1 << 17
+)
+
+// CheckLimits returns rpc.ErrFull if the group cannot have a further point with this name, which may be empty, on this timeline.
+func (ps *Points) CheckLimits(name string, timeline ident.Timeline) error {
+	if name != "" && len(ps.names) >= namesMax {
+		return fmt.Errorf("%w: a group has at most %d snapshots; delete some", rpc.ErrFull, namesMax)
+	}
+	if len(ps.timelines) >= timelinesMax && ps.timeline(timeline) < 0 {
+		return fmt.Errorf("%w: a group has at most %d timelines; move its volumes to a new group", rpc.ErrFull, timelinesMax)
+	}
+	return nil
 }

@@ -26,6 +26,19 @@ type lock struct {
 	days   uint32
 	clock  uint64
 	points []lockedPoint // oldest first, copy-on-write; a point repeats if it was the head for several hours
+
+	minimum   uint32 // a copy of State.MinimumDays
+	refusal   Refusal
+	refusedAt uint64 // on the lock's clock
+}
+
+func (l *lock) active() bool { return l.days > 0 || l.minimum > 0 }
+
+// setDays sets the group's own duration and the cluster's minimum. Without either, the lock is removed.
+func (l *lock) setDays(own, minimum uint32) {
+	if l.days, l.minimum = own, minimum; !l.active() {
+		*l = lock{}
+	}
 }
 
 type lockedPoint struct {
@@ -52,11 +65,11 @@ func (l *lock) code(c *coder) {
 
 // remaining returns how long p stays locked.
 func (l *lock) remaining(p lockedPoint) time.Duration {
-	days := uint64(l.days)
+	days := max(l.days, l.minimum)
 	if !p.daily {
-		days = min(days, hourlyDays)
+		days = max(min(l.days, hourlyDays), min(l.minimum, minimumHourlyDays))
 	}
-	return time.Duration(max(p.since+days*lockDay, l.clock)-l.clock) * time.Second
+	return time.Duration(max(p.since+uint64(days)*lockDay, l.clock)-l.clock) * time.Second
 }
 
 // remainingOf returns how long the point with the given number stays locked, or 0 if it is not locked.
@@ -72,7 +85,7 @@ func (l *lock) remainingOf(number uint64) (left time.Duration) {
 // restarted returns a copy of the lock in which every point has its full time left. Metadata saved outside Raft uses this
 // form, so that it does not change with every Tick.
 func (l *lock) restarted() lock {
-	out := lock{days: l.days}
+	out := lock{days: l.days, minimum: l.minimum}
 	for _, p := range l.points {
 		out.points = append(out.points, lockedPoint{number: p.number, daily: p.daily})
 	}
@@ -86,7 +99,7 @@ func (s *State) advanceLock(g *group, storedBytes uint64) {
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.remaining(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
-	if head, ok := g.tree.Max(); ok && !hasHour && g.usable(head) {
+	if head, ok := g.tree.Max(); ok && l.active() && !hasHour && g.usable(head) {
 		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, storedBytes: storedBytes})
 	}
 	if !slices.Equal(points, l.points) {
@@ -133,10 +146,7 @@ func (m *SetLock) apply(s *State, _ uint64) Result {
 		return refuse(rpc.ErrBadRequest, "a locked group needs a quota")
 	}
 	s.setQuota(m.Group, m.Quota)
-	if g.lock.days = m.Days; m.Days == 0 {
-		g.lock = lock{}
-		return Result{}
-	}
+	g.lock.setDays(m.Days, s.minimum.days)
 	s.advanceLock(g, 0)
 	return Result{}
 }
@@ -165,7 +175,7 @@ func (m *Tick) code(c *coder) {
 
 func (m *Tick) apply(s *State, _ uint64) Result {
 	for _, t := range m.Groups {
-		if g := s.groups[t.Group]; g != nil && g.lock.days > 0 {
+		if g := s.groups[t.Group]; g != nil && g.lock.active() {
 			g.lock.clock += uint64(m.Seconds)
 			s.advanceLock(g, t.Stored)
 		}
@@ -173,10 +183,10 @@ func (m *Tick) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// HasLock reports whether a group has a retention lock.
+// HasLock reports whether a group has a retention lock, or the cluster a minimum retention.
 func (s *State) HasLock(id ident.GroupID) bool {
 	g := s.groups[id]
-	return g != nil && g.lock.days > 0
+	return g != nil && g.lock.active()
 }
 
 // LockedFor returns the minimum time for which a point stays locked, or 0 if it is not locked.

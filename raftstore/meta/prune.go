@@ -13,7 +13,7 @@ func (m *NamePoint) apply(s *State, _ uint64) Result {
 		return Result{Err: err}
 	}
 	g := s.groups[m.Point.Group]
-	if e.Name != "" && m.Name != e.Name && g.lock.remainingOf(e.Number) > 0 {
+	if e.Name != "" && m.Name != e.Name && !g.MinimumOnly() && g.lock.remainingOf(e.Number) > 0 {
 		return refuse(rpc.ErrInUse, "point %q is locked, and its name with it", e.Name)
 	}
 	if m.Name != "" && m.Name != e.Name && g.named(m.Name) {
@@ -33,17 +33,20 @@ func (m *SetRetention) apply(s *State, _ uint64) Result {
 	return Result{}
 }
 
-// apply is atomic: if any point cannot be deleted, none is.
-func (m *DeletePoints) apply(s *State, _ uint64) Result {
+func (m *DeletePoints) apply(s *State, _ uint64) Result { return m.delete(s, false) }
+
+// delete is atomic: if any point cannot be deleted, none is. force overrides the minimum retention.
+func (m *DeletePoints) delete(s *State, force bool) Result {
 	for _, p := range m.Points {
 		e, err := s.Find(p)
 		if err != nil {
 			return Result{Err: err}
 		}
-		if left := s.PointsOf(p.Group).LockedFor(e.Number); left > 0 {
+		g := s.groups[p.Group]
+		if left := g.LockedFor(e.Number); left > 0 && !(force && g.MinimumOnly()) {
 			return refuse(rpc.ErrInUse, "point %d is locked for %.0f more hours", p.End, math.Ceil(left.Hours()))
 		}
-		if g := s.groups[p.Group]; g.head == p {
+		if g.head == p {
 			return refuse(rpc.ErrInUse, "point %s is the head", p)
 		}
 		if pin, ok := s.Pins.of(p); ok {
@@ -60,6 +63,9 @@ func (m *DeletePoints) apply(s *State, _ uint64) Result {
 		}
 		g.setName(found.number(), "")
 		g.forget(found)
+		if force {
+			g.lock.points = slices.DeleteFunc(slices.Clone(g.lock.points), func(l lockedPoint) bool { return l.number == found.number() })
+		}
 		r.Forgotten = append(r.Forgotten, Forgotten{g.id, []uint64{found.number()}})
 	}
 	return r

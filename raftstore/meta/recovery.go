@@ -20,7 +20,7 @@ func (s *State) ExtractGroup(id ident.GroupID, foreign ...uint32) (*State, error
 	}
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
-	c.upgrade, c.roster = s.upgrade, s.roster
+	c.upgrade, c.roster, c.minimum = s.upgrade, s.roster, s.minimum
 	c.groups[id] = g.clone()
 	c.groups[id].lock = g.lock.restarted()
 	c.takePins(s, id)
@@ -161,6 +161,7 @@ func (r *RecoveryInput) State() (*State, error) {
 			s.takePins(k, g.id)
 		}
 	}
+	s.recoverMinimum(slices.Concat(r.Manifests, r.Saved))
 	s.recoverInventory(slices.Concat(r.Manifests, r.Saved))
 	return s, s.recoverObjects(objects)
 }

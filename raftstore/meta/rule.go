@@ -17,6 +17,12 @@ type Rule struct {
 	Minutely                                     uint32
 }
 
+// ToRule converts a rule from its protobuf form.
+func ToRule(m *rpc.RetentionRule) Rule {
+	return Rule{Last: m.GetLast(), Minutely: m.GetMinutely(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
+		Monthly: m.GetMonthly(), Yearly: m.GetYearly()}
+}
+
 // IsZero reports whether the rule keeps everything.
 func (r Rule) IsZero() bool { return r == Rule{} }
 

@@ -14,6 +14,7 @@ func (m *OpenSession) apply(s *State, _ uint64) Result {
 	g := s.groups[m.Group]
 	if g == nil {
 		g = newGroup(m.Group, m.GroupName, s.keepLast, s.Members.IdealPlacement(m.Group))
+		g.lock.minimum = s.minimum.days
 		s.groups[m.Group] = g
 		s.setRule(g, s.DefaultRule())
 	}

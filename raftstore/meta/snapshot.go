@@ -53,6 +53,8 @@ const (
 	recordMachineEntry = 140
 	recordHostEntry    = 141
 	recordPreference   = 145
+	recordMinimum      = 150
+	recordRefusal      = 151
 )
 
 // WriteTo writes a snapshot. Equal States give equal bytes.
@@ -76,6 +78,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	e.record(recordCluster, s.codeCluster)
 	if s.Level() > 0 {
 		e.record(recordUpgrade, s.upgrade.code)
+	}
+	if s.minimum.version > 0 {
+		e.record(recordMinimum, s.minimum.code)
 	}
 	if s.roster.version > 0 {
 		e.record(recordRoster, s.roster.code)
@@ -169,8 +174,11 @@ func (g *group) writeRetention(e *recordWriter) {
 	for _, s := range g.shifts {
 		e.record(recordShift, s.code)
 	}
-	if g.lock.days > 0 {
+	if g.lock.active() {
 		e.record(recordLock, g.lock.code)
+	}
+	if g.lock.refusal != (Refusal{}) {
+		e.record(recordRefusal, g.lock.codeRefusal)
 	}
 }
 
@@ -359,6 +367,7 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.finish()
 		b.g = newGroup(ident.GroupID{}, "", 0, nil)
 		b.g.code(c)
+		b.g.lock.minimum = b.s.minimum.days
 		b.s.groups[b.g.id] = b.g
 	case recordPoint, recordDelta:
 		var p point
@@ -432,7 +441,9 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.owners(c)
 	case recordUpgrade:
 		b.s.upgrade.code(c)
-	case recordOrigin, recordShift, recordLock:
+	case recordMinimum:
+		b.s.minimum.code(c)
+	case recordOrigin, recordShift, recordLock, recordRefusal:
 		b.retention(typ, c)
 	default:
 		return fmt.Errorf("%w: unknown snapshot record %d", ErrBadEncoding, typ)
@@ -452,6 +463,8 @@ func (b *builder) retention(typ byte, c *coder) {
 		b.g.codeOrigin(c)
 	case typ == recordLock:
 		b.g.lock.code(c)
+	case typ == recordRefusal:
+		b.g.lock.codeRefusal(c)
 	default:
 		var s shift
 		s.code(c)

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Taken is the error for a standby gateway that may take over the group only once the owner is gone.
+// Taken is the error for a gateway that may take over the group only once the owner is gone.
 type Taken struct {
 	Owner   string
 	refusal error
@@ -62,6 +62,9 @@ func mayOpen(s *meta.State, c Call) error {
 	}
 	g, err := findGroup(s, r.GetGroup())
 	switch {
+	case err == nil && (r.GetTakeover() || string(r.GetGateway()) == string(g.Gateway[:])) && staysWithHolder(s, g, c):
+		return &Taken{g.GatewayName, fmt.Errorf("%w: %s cannot take over group %s, because gateway %s is online and still protects its machine; "+
+			"first run there: weir protect stop %s", denial(r), name, Title(g), g.GatewayName, shell.Word(g.Name))}
 	case err != nil || s.HasOwned(g.ID, name) || mayFollow(s, g, name):
 		return err
 	case g.Gateway.IsZero() && !r.GetReplace() && s.MayReplace(name, g.GatewayName):
@@ -78,19 +81,33 @@ func mayOpen(s *meta.State, c Call) error {
 	return nil
 }
 
+// staysWithHolder reports whether the caller is a peer of a gateway that still protects the group's VM. It also applies to a peer that
+// has held the group, because migrations soon make that true of every host.
+func staysWithHolder(s *meta.State, g meta.Group, c Call) bool {
+	if g.GatewayName == c.Caller.Name || g.GatewayName == c.Gone || !mayFollow(s, g, c.Caller.Name) {
+		return false
+	}
+	m := s.MachineRecord(g.ID)
+	seen := m.SightingBy(g.GatewayName)
+	return seen.GetState() == rpc.SightingProtected || seen == nil && m.GetProtector() == g.GatewayName
+}
+
 // restores reports whether the gateway wants to restore the group into its data directory, as opposed to serving hosts
 // from the data that it has.
 func restores(r *rpc.OpenSessionRequest) bool { return r.GetReplace() && !r.GetApart() }
 
-// takeoverDenied returns the error for a denied takeover. The type depends on how the gateway should react: rpc.ErrDenied
+// denial returns the kind of error for a denied takeover. It depends on how the gateway should react: rpc.ErrDenied
 // aborts a restore, and rpc.ErrOwned makes a gateway that serves hosts read-only.
-func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
-	kind := rpc.ErrOwned
+func denial(r *rpc.OpenSessionRequest) error {
 	if restores(r) {
-		kind = rpc.ErrDenied
+		return rpc.ErrDenied
 	}
+	return rpc.ErrOwned
+}
+
+func takeoverDenied(r *rpc.OpenSessionRequest, g meta.Group, why string) error {
 	return fmt.Errorf("%w: %s cannot take over group %s: %s; or allow it at a provider with: weir group grant %s --to %s",
-		kind, r.GetGatewayName(), Title(g), why, shell.Word(Title(g)), shell.Word(r.GetGatewayName()))
+		denial(r), r.GetGatewayName(), Title(g), why, shell.Word(Title(g)), shell.Word(r.GetGatewayName()))
 }
 
 // partial reports whether the owner has the only complete copy of a volume. Other gateways cannot check that

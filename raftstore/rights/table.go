@@ -141,6 +141,8 @@ var Methods = map[string]Method{
 	"Rights/Grant":        {operators, nil, AtLeader},
 	"Rights/Keys":         {operators, nil, Never},
 
+	"Points/SetMinimumRetention": {nodes, nil, AtLeader},
+
 	"Provider/Join":  {nodes, nil, AtLeader}, // a node that is not yet a member may call this and Lead
 	"Bulk/FetchPack": {nodes, nil, Never},
 	"Peer/Has":       {nodes, nil, Never},

@@ -686,6 +686,7 @@ type RuleReply struct {
 	Rule          *RetentionRule         `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
 	Drops         []uint64               `protobuf:"varint,2,rep,packed,name=drops,proto3" json:"drops,omitempty"` // numbers of the points that the rule does not keep; at most the oldest 16384
 	Unlisted      uint64                 `protobuf:"varint,20,opt,name=unlisted,proto3" json:"unlisted,omitempty"` // how many more such points are not listed in drops
+	Refusal       string                 `protobuf:"bytes,10,opt,name=refusal,proto3" json:"refusal,omitempty"`    // why the caller may not set the rule that it gave as instead
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -739,6 +740,13 @@ func (x *RuleReply) GetUnlisted() uint64 {
 		return x.Unlisted
 	}
 	return 0
+}
+
+func (x *RuleReply) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
 }
 
 type SetQuotaRequest struct {
@@ -829,6 +837,94 @@ func (*SetQuotaReply) Descriptor() ([]byte, []int) {
 	return file_points_proto_rawDescGZIP(), []int{16}
 }
 
+type SetMinimumRetentionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Days          uint32                 `protobuf:"varint,1,opt,name=days,proto3" json:"days,omitempty"`       // 0: none
+	Shorten       bool                   `protobuf:"varint,2,opt,name=shorten,proto3" json:"shorten,omitempty"` // allow days to be lower than the current value
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMinimumRetentionRequest) Reset() {
+	*x = SetMinimumRetentionRequest{}
+	mi := &file_points_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMinimumRetentionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMinimumRetentionRequest) ProtoMessage() {}
+
+func (x *SetMinimumRetentionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMinimumRetentionRequest.ProtoReflect.Descriptor instead.
+func (*SetMinimumRetentionRequest) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *SetMinimumRetentionRequest) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *SetMinimumRetentionRequest) GetShorten() bool {
+	if x != nil {
+		return x.Shorten
+	}
+	return false
+}
+
+type SetMinimumRetentionReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMinimumRetentionReply) Reset() {
+	*x = SetMinimumRetentionReply{}
+	mi := &file_points_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMinimumRetentionReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMinimumRetentionReply) ProtoMessage() {}
+
+func (x *SetMinimumRetentionReply) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMinimumRetentionReply.ProtoReflect.Descriptor instead.
+func (*SetMinimumRetentionReply) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{18}
+}
+
 type SetLockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -842,7 +938,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_points_proto_msgTypes[17]
+	mi := &file_points_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +950,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[17]
+	mi := &file_points_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +963,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{17}
+	return file_points_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetLockRequest) GetGroup() []byte {
@@ -918,7 +1014,7 @@ type SetLockReply struct {
 
 func (x *SetLockReply) Reset() {
 	*x = SetLockReply{}
-	mi := &file_points_proto_msgTypes[18]
+	mi := &file_points_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1026,7 @@ func (x *SetLockReply) String() string {
 func (*SetLockReply) ProtoMessage() {}
 
 func (x *SetLockReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[18]
+	mi := &file_points_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1039,7 @@ func (x *SetLockReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockReply.ProtoReflect.Descriptor instead.
 func (*SetLockReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{18}
+	return file_points_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SetLockReply) GetDaysBefore() uint32 {
@@ -997,7 +1093,7 @@ type LockRoom struct {
 
 func (x *LockRoom) Reset() {
 	*x = LockRoom{}
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1105,7 @@ func (x *LockRoom) String() string {
 func (*LockRoom) ProtoMessage() {}
 
 func (x *LockRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1118,7 @@ func (x *LockRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRoom.ProtoReflect.Descriptor instead.
 func (*LockRoom) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{19}
+	return file_points_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LockRoom) GetHeld() uint64 {
@@ -1085,7 +1181,7 @@ type RepairDiskReply struct {
 
 func (x *RepairDiskReply) Reset() {
 	*x = RepairDiskReply{}
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1193,7 @@ func (x *RepairDiskReply) String() string {
 func (*RepairDiskReply) ProtoMessage() {}
 
 func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1206,7 @@ func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairDiskReply.ProtoReflect.Descriptor instead.
 func (*RepairDiskReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{20}
+	return file_points_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RepairDiskReply) GetFound() *VerifyDiskReply {
@@ -1144,7 +1240,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1252,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1265,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{21}
+	return file_points_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ScrubRequest) GetEverywhere() bool {
@@ -1195,7 +1291,7 @@ type ScrubbedRequest struct {
 
 func (x *ScrubbedRequest) Reset() {
 	*x = ScrubbedRequest{}
-	mi := &file_points_proto_msgTypes[22]
+	mi := &file_points_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1303,7 @@ func (x *ScrubbedRequest) String() string {
 func (*ScrubbedRequest) ProtoMessage() {}
 
 func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[22]
+	mi := &file_points_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1316,7 @@ func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubbedRequest.ProtoReflect.Descriptor instead.
 func (*ScrubbedRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{22}
+	return file_points_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ScrubbedRequest) GetEverywhere() bool {
@@ -1243,7 +1339,7 @@ type MendRequest struct {
 
 func (x *MendRequest) Reset() {
 	*x = MendRequest{}
-	mi := &file_points_proto_msgTypes[23]
+	mi := &file_points_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1351,7 @@ func (x *MendRequest) String() string {
 func (*MendRequest) ProtoMessage() {}
 
 func (x *MendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[23]
+	mi := &file_points_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1364,7 @@ func (x *MendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendRequest.ProtoReflect.Descriptor instead.
 func (*MendRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{23}
+	return file_points_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MendRequest) GetNode() string {
@@ -1316,7 +1412,7 @@ type MendReply struct {
 
 func (x *MendReply) Reset() {
 	*x = MendReply{}
-	mi := &file_points_proto_msgTypes[24]
+	mi := &file_points_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1424,7 @@ func (x *MendReply) String() string {
 func (*MendReply) ProtoMessage() {}
 
 func (x *MendReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[24]
+	mi := &file_points_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1437,7 @@ func (x *MendReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendReply.ProtoReflect.Descriptor instead.
 func (*MendReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{24}
+	return file_points_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MendReply) GetMended() int64 {
@@ -1374,7 +1470,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_points_proto_msgTypes[25]
+	mi := &file_points_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1482,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[25]
+	mi := &file_points_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1495,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{25}
+	return file_points_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Damage) GetGroup() []byte {
@@ -1469,7 +1565,7 @@ type NodeScrub struct {
 
 func (x *NodeScrub) Reset() {
 	*x = NodeScrub{}
-	mi := &file_points_proto_msgTypes[26]
+	mi := &file_points_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1577,7 @@ func (x *NodeScrub) String() string {
 func (*NodeScrub) ProtoMessage() {}
 
 func (x *NodeScrub) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[26]
+	mi := &file_points_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1590,7 @@ func (x *NodeScrub) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeScrub.ProtoReflect.Descriptor instead.
 func (*NodeScrub) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{26}
+	return file_points_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeScrub) GetNode() string {
@@ -1576,7 +1672,7 @@ type ScrubReply struct {
 
 func (x *ScrubReply) Reset() {
 	*x = ScrubReply{}
-	mi := &file_points_proto_msgTypes[27]
+	mi := &file_points_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1684,7 @@ func (x *ScrubReply) String() string {
 func (*ScrubReply) ProtoMessage() {}
 
 func (x *ScrubReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[27]
+	mi := &file_points_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1697,7 @@ func (x *ScrubReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReply.ProtoReflect.Descriptor instead.
 func (*ScrubReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{27}
+	return file_points_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ScrubReply) GetNodes() []*NodeScrub {
@@ -1623,7 +1719,7 @@ type MoveDisksRequest struct {
 
 func (x *MoveDisksRequest) Reset() {
 	*x = MoveDisksRequest{}
-	mi := &file_points_proto_msgTypes[28]
+	mi := &file_points_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1635,7 +1731,7 @@ func (x *MoveDisksRequest) String() string {
 func (*MoveDisksRequest) ProtoMessage() {}
 
 func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[28]
+	mi := &file_points_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1648,7 +1744,7 @@ func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDisksRequest.ProtoReflect.Descriptor instead.
 func (*MoveDisksRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{28}
+	return file_points_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MoveDisksRequest) GetGroup() []byte {
@@ -1687,7 +1783,7 @@ type MoveDisksReply struct {
 
 func (x *MoveDisksReply) Reset() {
 	*x = MoveDisksReply{}
-	mi := &file_points_proto_msgTypes[29]
+	mi := &file_points_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1795,7 @@ func (x *MoveDisksReply) String() string {
 func (*MoveDisksReply) ProtoMessage() {}
 
 func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[29]
+	mi := &file_points_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1808,7 @@ func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDisksReply.ProtoReflect.Descriptor instead.
 func (*MoveDisksReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{29}
+	return file_points_proto_rawDescGZIP(), []int{31}
 }
 
 type TogetherRequest struct {
@@ -1724,7 +1820,7 @@ type TogetherRequest struct {
 
 func (x *TogetherRequest) Reset() {
 	*x = TogetherRequest{}
-	mi := &file_points_proto_msgTypes[30]
+	mi := &file_points_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1832,7 @@ func (x *TogetherRequest) String() string {
 func (*TogetherRequest) ProtoMessage() {}
 
 func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[30]
+	mi := &file_points_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1845,7 @@ func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TogetherRequest.ProtoReflect.Descriptor instead.
 func (*TogetherRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{30}
+	return file_points_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TogetherRequest) GetPoint() *Point {
@@ -1768,7 +1864,7 @@ type TogetherReply struct {
 
 func (x *TogetherReply) Reset() {
 	*x = TogetherReply{}
-	mi := &file_points_proto_msgTypes[31]
+	mi := &file_points_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1876,7 @@ func (x *TogetherReply) String() string {
 func (*TogetherReply) ProtoMessage() {}
 
 func (x *TogetherReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[31]
+	mi := &file_points_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1889,7 @@ func (x *TogetherReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TogetherReply.ProtoReflect.Descriptor instead.
 func (*TogetherReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{31}
+	return file_points_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TogetherReply) GetGroups() [][]byte {
@@ -1844,15 +1940,21 @@ const file_points_proto_rawDesc = "" +
 	"\fSetRuleReply\"U\n" +
 	"\vRuleRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x120\n" +
-	"\ainstead\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\ainstead\"i\n" +
+	"\ainstead\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\ainstead\"\x83\x01\n" +
 	"\tRuleReply\x12*\n" +
 	"\x04rule\x18\x01 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x12\x14\n" +
 	"\x05drops\x18\x02 \x03(\x04R\x05drops\x12\x1a\n" +
-	"\bunlisted\x18\x14 \x01(\x04R\bunlisted\"=\n" +
+	"\bunlisted\x18\x14 \x01(\x04R\bunlisted\x12\x18\n" +
+	"\arefusal\x18\n" +
+	" \x01(\tR\arefusal\"=\n" +
 	"\x0fSetQuotaRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x0f\n" +
-	"\rSetQuotaReply\"\x8e\x01\n" +
+	"\rSetQuotaReply\"J\n" +
+	"\x1aSetMinimumRetentionRequest\x12\x12\n" +
+	"\x04days\x18\x01 \x01(\rR\x04days\x12\x18\n" +
+	"\ashorten\x18\x02 \x01(\bR\ashorten\"\x1a\n" +
+	"\x18SetMinimumRetentionReply\"\x8e\x01\n" +
 	"\x0eSetLockRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\rR\x04days\x12\x1f\n" +
@@ -1931,7 +2033,7 @@ const file_points_proto_rawDesc = "" +
 	"\x0fTogetherRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\"'\n" +
 	"\rTogetherReply\x12\x16\n" +
-	"\x06groups\x18\x01 \x03(\fR\x06groups2\xfd\x06\n" +
+	"\x06groups\x18\x01 \x03(\fR\x06groups2\xdc\a\n" +
 	"\x06Points\x126\n" +
 	"\x06AddPin\x12\x16.weir.v1.AddPinRequest\x1a\x14.weir.v1.AddPinReply\x12?\n" +
 	"\tRemovePin\x12\x19.weir.v1.RemovePinRequest\x1a\x17.weir.v1.RemovePinReply\x120\n" +
@@ -1946,7 +2048,8 @@ const file_points_proto_rawDesc = "" +
 	"RepairDisk\x12\x1a.weir.v1.VerifyDiskRequest\x1a\x18.weir.v1.RepairDiskReply\x120\n" +
 	"\x04Rule\x12\x14.weir.v1.RuleRequest\x1a\x12.weir.v1.RuleReply\x12<\n" +
 	"\bSetQuota\x12\x18.weir.v1.SetQuotaRequest\x1a\x16.weir.v1.SetQuotaReply\x129\n" +
-	"\aSetLock\x12\x17.weir.v1.SetLockRequest\x1a\x15.weir.v1.SetLockReply\x12B\n" +
+	"\aSetLock\x12\x17.weir.v1.SetLockRequest\x1a\x15.weir.v1.SetLockReply\x12]\n" +
+	"\x13SetMinimumRetention\x12#.weir.v1.SetMinimumRetentionRequest\x1a!.weir.v1.SetMinimumRetentionReply\x12B\n" +
 	"\n" +
 	"SetMachine\x12\x1a.weir.v1.SetMachineRequest\x1a\x18.weir.v1.SetMachineReply\x129\n" +
 	"\aMachine\x12\x17.weir.v1.MachineRequest\x1a\x15.weir.v1.MachineReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
@@ -1963,91 +2066,95 @@ func file_points_proto_rawDescGZIP() []byte {
 	return file_points_proto_rawDescData
 }
 
-var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_points_proto_goTypes = []any{
-	(*SetMachineRequest)(nil), // 0: weir.v1.SetMachineRequest
-	(*SetMachineReply)(nil),   // 1: weir.v1.SetMachineReply
-	(*MachineRequest)(nil),    // 2: weir.v1.MachineRequest
-	(*MachineReply)(nil),      // 3: weir.v1.MachineReply
-	(*Pin)(nil),               // 4: weir.v1.Pin
-	(*AddPinRequest)(nil),     // 5: weir.v1.AddPinRequest
-	(*AddPinReply)(nil),       // 6: weir.v1.AddPinReply
-	(*RemovePinRequest)(nil),  // 7: weir.v1.RemovePinRequest
-	(*RemovePinReply)(nil),    // 8: weir.v1.RemovePinReply
-	(*PinsRequest)(nil),       // 9: weir.v1.PinsRequest
-	(*PinsReply)(nil),         // 10: weir.v1.PinsReply
-	(*SetRuleRequest)(nil),    // 11: weir.v1.SetRuleRequest
-	(*SetRuleReply)(nil),      // 12: weir.v1.SetRuleReply
-	(*RuleRequest)(nil),       // 13: weir.v1.RuleRequest
-	(*RuleReply)(nil),         // 14: weir.v1.RuleReply
-	(*SetQuotaRequest)(nil),   // 15: weir.v1.SetQuotaRequest
-	(*SetQuotaReply)(nil),     // 16: weir.v1.SetQuotaReply
-	(*SetLockRequest)(nil),    // 17: weir.v1.SetLockRequest
-	(*SetLockReply)(nil),      // 18: weir.v1.SetLockReply
-	(*LockRoom)(nil),          // 19: weir.v1.LockRoom
-	(*RepairDiskReply)(nil),   // 20: weir.v1.RepairDiskReply
-	(*ScrubRequest)(nil),      // 21: weir.v1.ScrubRequest
-	(*ScrubbedRequest)(nil),   // 22: weir.v1.ScrubbedRequest
-	(*MendRequest)(nil),       // 23: weir.v1.MendRequest
-	(*MendReply)(nil),         // 24: weir.v1.MendReply
-	(*Damage)(nil),            // 25: weir.v1.Damage
-	(*NodeScrub)(nil),         // 26: weir.v1.NodeScrub
-	(*ScrubReply)(nil),        // 27: weir.v1.ScrubReply
-	(*MoveDisksRequest)(nil),  // 28: weir.v1.MoveDisksRequest
-	(*MoveDisksReply)(nil),    // 29: weir.v1.MoveDisksReply
-	(*TogetherRequest)(nil),   // 30: weir.v1.TogetherRequest
-	(*TogetherReply)(nil),     // 31: weir.v1.TogetherReply
-	(*Point)(nil),             // 32: weir.v1.Point
-	(*RetentionRule)(nil),     // 33: weir.v1.RetentionRule
-	(*VerifyDiskReply)(nil),   // 34: weir.v1.VerifyDiskReply
-	(*VerifyDiskRequest)(nil), // 35: weir.v1.VerifyDiskRequest
+	(*SetMachineRequest)(nil),          // 0: weir.v1.SetMachineRequest
+	(*SetMachineReply)(nil),            // 1: weir.v1.SetMachineReply
+	(*MachineRequest)(nil),             // 2: weir.v1.MachineRequest
+	(*MachineReply)(nil),               // 3: weir.v1.MachineReply
+	(*Pin)(nil),                        // 4: weir.v1.Pin
+	(*AddPinRequest)(nil),              // 5: weir.v1.AddPinRequest
+	(*AddPinReply)(nil),                // 6: weir.v1.AddPinReply
+	(*RemovePinRequest)(nil),           // 7: weir.v1.RemovePinRequest
+	(*RemovePinReply)(nil),             // 8: weir.v1.RemovePinReply
+	(*PinsRequest)(nil),                // 9: weir.v1.PinsRequest
+	(*PinsReply)(nil),                  // 10: weir.v1.PinsReply
+	(*SetRuleRequest)(nil),             // 11: weir.v1.SetRuleRequest
+	(*SetRuleReply)(nil),               // 12: weir.v1.SetRuleReply
+	(*RuleRequest)(nil),                // 13: weir.v1.RuleRequest
+	(*RuleReply)(nil),                  // 14: weir.v1.RuleReply
+	(*SetQuotaRequest)(nil),            // 15: weir.v1.SetQuotaRequest
+	(*SetQuotaReply)(nil),              // 16: weir.v1.SetQuotaReply
+	(*SetMinimumRetentionRequest)(nil), // 17: weir.v1.SetMinimumRetentionRequest
+	(*SetMinimumRetentionReply)(nil),   // 18: weir.v1.SetMinimumRetentionReply
+	(*SetLockRequest)(nil),             // 19: weir.v1.SetLockRequest
+	(*SetLockReply)(nil),               // 20: weir.v1.SetLockReply
+	(*LockRoom)(nil),                   // 21: weir.v1.LockRoom
+	(*RepairDiskReply)(nil),            // 22: weir.v1.RepairDiskReply
+	(*ScrubRequest)(nil),               // 23: weir.v1.ScrubRequest
+	(*ScrubbedRequest)(nil),            // 24: weir.v1.ScrubbedRequest
+	(*MendRequest)(nil),                // 25: weir.v1.MendRequest
+	(*MendReply)(nil),                  // 26: weir.v1.MendReply
+	(*Damage)(nil),                     // 27: weir.v1.Damage
+	(*NodeScrub)(nil),                  // 28: weir.v1.NodeScrub
+	(*ScrubReply)(nil),                 // 29: weir.v1.ScrubReply
+	(*MoveDisksRequest)(nil),           // 30: weir.v1.MoveDisksRequest
+	(*MoveDisksReply)(nil),             // 31: weir.v1.MoveDisksReply
+	(*TogetherRequest)(nil),            // 32: weir.v1.TogetherRequest
+	(*TogetherReply)(nil),              // 33: weir.v1.TogetherReply
+	(*Point)(nil),                      // 34: weir.v1.Point
+	(*RetentionRule)(nil),              // 35: weir.v1.RetentionRule
+	(*VerifyDiskReply)(nil),            // 36: weir.v1.VerifyDiskReply
+	(*VerifyDiskRequest)(nil),          // 37: weir.v1.VerifyDiskRequest
 }
 var file_points_proto_depIdxs = []int32{
-	32, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
+	34, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
 	4,  // 1: weir.v1.AddPinRequest.pin:type_name -> weir.v1.Pin
 	4,  // 2: weir.v1.PinsReply.pins:type_name -> weir.v1.Pin
-	33, // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
-	33, // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
-	33, // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
-	19, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
-	34, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
-	34, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
-	25, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
-	25, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
-	26, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
-	32, // 12: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
+	35, // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
+	35, // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
+	35, // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
+	21, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
+	36, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
+	36, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
+	27, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
+	27, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
+	28, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
+	34, // 12: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
 	5,  // 13: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
 	7,  // 14: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
 	9,  // 15: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
-	28, // 16: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
-	30, // 17: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
+	30, // 16: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
+	32, // 17: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
 	11, // 18: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
-	21, // 19: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
-	22, // 20: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
-	23, // 21: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
-	35, // 22: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
+	23, // 19: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
+	24, // 20: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
+	25, // 21: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
+	37, // 22: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
 	13, // 23: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
 	15, // 24: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
-	17, // 25: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
-	0,  // 26: weir.v1.Points.SetMachine:input_type -> weir.v1.SetMachineRequest
-	2,  // 27: weir.v1.Points.Machine:input_type -> weir.v1.MachineRequest
-	6,  // 28: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
-	8,  // 29: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
-	10, // 30: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
-	29, // 31: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
-	31, // 32: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
-	12, // 33: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
-	27, // 34: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
-	27, // 35: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
-	24, // 36: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
-	20, // 37: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
-	14, // 38: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
-	16, // 39: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
-	18, // 40: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
-	1,  // 41: weir.v1.Points.SetMachine:output_type -> weir.v1.SetMachineReply
-	3,  // 42: weir.v1.Points.Machine:output_type -> weir.v1.MachineReply
-	28, // [28:43] is the sub-list for method output_type
-	13, // [13:28] is the sub-list for method input_type
+	19, // 25: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
+	17, // 26: weir.v1.Points.SetMinimumRetention:input_type -> weir.v1.SetMinimumRetentionRequest
+	0,  // 27: weir.v1.Points.SetMachine:input_type -> weir.v1.SetMachineRequest
+	2,  // 28: weir.v1.Points.Machine:input_type -> weir.v1.MachineRequest
+	6,  // 29: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
+	8,  // 30: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
+	10, // 31: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
+	31, // 32: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
+	33, // 33: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
+	12, // 34: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
+	29, // 35: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
+	29, // 36: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
+	26, // 37: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
+	22, // 38: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
+	14, // 39: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
+	16, // 40: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
+	20, // 41: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
+	18, // 42: weir.v1.Points.SetMinimumRetention:output_type -> weir.v1.SetMinimumRetentionReply
+	1,  // 43: weir.v1.Points.SetMachine:output_type -> weir.v1.SetMachineReply
+	3,  // 44: weir.v1.Points.Machine:output_type -> weir.v1.MachineReply
+	29, // [29:45] is the sub-list for method output_type
+	13, // [13:29] is the sub-list for method input_type
 	13, // [13:13] is the sub-list for extension type_name
 	13, // [13:13] is the sub-list for extension extendee
 	0,  // [0:13] is the sub-list for field type_name
@@ -2065,7 +2172,7 @@ func file_points_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_points_proto_rawDesc), len(file_points_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

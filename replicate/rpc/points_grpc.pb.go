@@ -22,21 +22,22 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Points_AddPin_FullMethodName     = "/weir.v1.Points/AddPin"
-	Points_RemovePin_FullMethodName  = "/weir.v1.Points/RemovePin"
-	Points_Pins_FullMethodName       = "/weir.v1.Points/Pins"
-	Points_MoveDisks_FullMethodName  = "/weir.v1.Points/MoveDisks"
-	Points_Together_FullMethodName   = "/weir.v1.Points/Together"
-	Points_SetRule_FullMethodName    = "/weir.v1.Points/SetRule"
-	Points_Scrub_FullMethodName      = "/weir.v1.Points/Scrub"
-	Points_Scrubbed_FullMethodName   = "/weir.v1.Points/Scrubbed"
-	Points_Mend_FullMethodName       = "/weir.v1.Points/Mend"
-	Points_RepairDisk_FullMethodName = "/weir.v1.Points/RepairDisk"
-	Points_Rule_FullMethodName       = "/weir.v1.Points/Rule"
-	Points_SetQuota_FullMethodName   = "/weir.v1.Points/SetQuota"
-	Points_SetLock_FullMethodName    = "/weir.v1.Points/SetLock"
-	Points_SetMachine_FullMethodName = "/weir.v1.Points/SetMachine"
-	Points_Machine_FullMethodName    = "/weir.v1.Points/Machine"
+	Points_AddPin_FullMethodName              = "/weir.v1.Points/AddPin"
+	Points_RemovePin_FullMethodName           = "/weir.v1.Points/RemovePin"
+	Points_Pins_FullMethodName                = "/weir.v1.Points/Pins"
+	Points_MoveDisks_FullMethodName           = "/weir.v1.Points/MoveDisks"
+	Points_Together_FullMethodName            = "/weir.v1.Points/Together"
+	Points_SetRule_FullMethodName             = "/weir.v1.Points/SetRule"
+	Points_Scrub_FullMethodName               = "/weir.v1.Points/Scrub"
+	Points_Scrubbed_FullMethodName            = "/weir.v1.Points/Scrubbed"
+	Points_Mend_FullMethodName                = "/weir.v1.Points/Mend"
+	Points_RepairDisk_FullMethodName          = "/weir.v1.Points/RepairDisk"
+	Points_Rule_FullMethodName                = "/weir.v1.Points/Rule"
+	Points_SetQuota_FullMethodName            = "/weir.v1.Points/SetQuota"
+	Points_SetLock_FullMethodName             = "/weir.v1.Points/SetLock"
+	Points_SetMinimumRetention_FullMethodName = "/weir.v1.Points/SetMinimumRetention"
+	Points_SetMachine_FullMethodName          = "/weir.v1.Points/SetMachine"
+	Points_Machine_FullMethodName             = "/weir.v1.Points/Machine"
 )
 
 // PointsClient is the client API for Points service.
@@ -74,6 +75,8 @@ type PointsClient interface {
 	// SetLock sets for how many days the cluster locks a group's points, or reports how much space such a lock needs. Gateways may not call
 	// it. Leader only.
 	SetLock(ctx context.Context, in *SetLockRequest, opts ...grpc.CallOption) (*SetLockReply, error)
+	// SetMinimumRetention sets for how many days the cluster locks points of every group. Only nodes may call it. Leader only.
+	SetMinimumRetention(ctx context.Context, in *SetMinimumRetentionRequest, opts ...grpc.CallOption) (*SetMinimumRetentionReply, error)
 	// SetMachine sets the machine definition of the points that the session commits from now on. Leader only.
 	SetMachine(ctx context.Context, in *SetMachineRequest, opts ...grpc.CallOption) (*SetMachineReply, error)
 	// Machine returns the machine definition of a point. Leader only.
@@ -218,6 +221,16 @@ func (c *pointsClient) SetLock(ctx context.Context, in *SetLockRequest, opts ...
 	return out, nil
 }
 
+func (c *pointsClient) SetMinimumRetention(ctx context.Context, in *SetMinimumRetentionRequest, opts ...grpc.CallOption) (*SetMinimumRetentionReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetMinimumRetentionReply)
+	err := c.cc.Invoke(ctx, Points_SetMinimumRetention_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *pointsClient) SetMachine(ctx context.Context, in *SetMachineRequest, opts ...grpc.CallOption) (*SetMachineReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetMachineReply)
@@ -273,6 +286,8 @@ type PointsServer interface {
 	// SetLock sets for how many days the cluster locks a group's points, or reports how much space such a lock needs. Gateways may not call
 	// it. Leader only.
 	SetLock(context.Context, *SetLockRequest) (*SetLockReply, error)
+	// SetMinimumRetention sets for how many days the cluster locks points of every group. Only nodes may call it. Leader only.
+	SetMinimumRetention(context.Context, *SetMinimumRetentionRequest) (*SetMinimumRetentionReply, error)
 	// SetMachine sets the machine definition of the points that the session commits from now on. Leader only.
 	SetMachine(context.Context, *SetMachineRequest) (*SetMachineReply, error)
 	// Machine returns the machine definition of a point. Leader only.
@@ -325,6 +340,9 @@ func (UnimplementedPointsServer) SetQuota(context.Context, *SetQuotaRequest) (*S
 }
 func (UnimplementedPointsServer) SetLock(context.Context, *SetLockRequest) (*SetLockReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetLock not implemented")
+}
+func (UnimplementedPointsServer) SetMinimumRetention(context.Context, *SetMinimumRetentionRequest) (*SetMinimumRetentionReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method SetMinimumRetention not implemented")
 }
 func (UnimplementedPointsServer) SetMachine(context.Context, *SetMachineRequest) (*SetMachineReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetMachine not implemented")
@@ -587,6 +605,24 @@ func _Points_SetLock_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Points_SetMinimumRetention_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetMinimumRetentionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PointsServer).SetMinimumRetention(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Points_SetMinimumRetention_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PointsServer).SetMinimumRetention(ctx, req.(*SetMinimumRetentionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Points_SetMachine_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetMachineRequest)
 	if err := dec(in); err != nil {
@@ -681,6 +717,10 @@ var Points_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetLock",
 			Handler:    _Points_SetLock_Handler,
+		},
+		{
+			MethodName: "SetMinimumRetention",
+			Handler:    _Points_SetMinimumRetention_Handler,
 		},
 		{
 			MethodName: "SetMachine",

@@ -954,6 +954,7 @@ type DeleteGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // only report what would be deleted, or why the call would be refused
+	Override      bool                   `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`           // the minimum retention does not apply; it counts only if the caller is a node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -998,6 +999,13 @@ func (x *DeleteGroupRequest) GetGroup() []byte {
 func (x *DeleteGroupRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *DeleteGroupRequest) GetOverride() bool {
+	if x != nil {
+		return x.Override
 	}
 	return false
 }
@@ -1064,6 +1072,7 @@ type PointInfo struct {
 	Volumes       []*VolumeState         `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	PackBytes     uint64                 `protobuf:"varint,7,opt,name=pack_bytes,json=packBytes,proto3" json:"pack_bytes,omitempty"`
 	LockedSeconds uint64                 `protobuf:"varint,8,opt,name=locked_seconds,json=lockedSeconds,proto3" json:"locked_seconds,omitempty"` // minimum time for which the point stays locked; 0: not locked
+	MinimumOnly   bool                   `protobuf:"varint,9,opt,name=minimum_only,json=minimumOnly,proto3" json:"minimum_only,omitempty"`       // the point is locked by the cluster's minimum retention, and its group has no lock of its own
 	Lost          bool                   `protobuf:"varint,30,opt,name=lost,proto3" json:"lost,omitempty"`                                       // no replica stores the point, and none can ingest it
 	Damaged       bool                   `protobuf:"varint,31,opt,name=damaged,proto3" json:"damaged,omitempty"`                                 // on every replica that stores the point, the last scrub found a range that it could not repair
 	unknownFields protoimpl.UnknownFields
@@ -1154,6 +1163,13 @@ func (x *PointInfo) GetLockedSeconds() uint64 {
 		return x.LockedSeconds
 	}
 	return 0
+}
+
+func (x *PointInfo) GetMinimumOnly() bool {
+	if x != nil {
+		return x.MinimumOnly
+	}
+	return false
 }
 
 func (x *PointInfo) GetLost() bool {
@@ -1439,6 +1455,7 @@ func (*NamePointReply) Descriptor() ([]byte, []int) {
 type DeletePointsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Points        []*Point               `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
+	Override      bool                   `protobuf:"varint,2,opt,name=override,proto3" json:"override,omitempty"` // the minimum retention does not apply; it counts only if the caller is a node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1478,6 +1495,13 @@ func (x *DeletePointsRequest) GetPoints() []*Point {
 		return x.Points
 	}
 	return nil
+}
+
+func (x *DeletePointsRequest) GetOverride() bool {
+	if x != nil {
+		return x.Override
+	}
+	return false
 }
 
 type DeletePointsReply struct {
@@ -3616,10 +3640,12 @@ type Kept struct {
 	Oldest        int64                  `protobuf:"varint,1,opt,name=oldest,proto3" json:"oldest,omitempty"` // time of the oldest unnamed point, Unix nanoseconds; 0: there is no point
 	LockDays      uint32                 `protobuf:"varint,2,opt,name=lock_days,json=lockDays,proto3" json:"lock_days,omitempty"`
 	LockedPoints  uint32                 `protobuf:"varint,3,opt,name=locked_points,json=lockedPoints,proto3" json:"locked_points,omitempty"`
-	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                           // growth of a locked group, in bytes per day; 0: none, or unknown
-	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"` // the retention rule is the default of an earlier version, and nobody has confirmed it
-	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                         // the cluster has replaced such an old default with its current default
-	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`                               // absent from nodes before release 0.5.0
+	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                              // growth of a locked group, in bytes per day; 0: none, or unknown
+	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"`    // the retention rule is the default of an earlier version, and nobody has confirmed it
+	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                            // the cluster has replaced such an old default with its current default
+	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`                                  // absent from nodes before release 0.5.0
+	MinimumDays   uint32                 `protobuf:"varint,7,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the cluster's minimum retention
+	Refused       *RefusedDeletion       `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`                             // the latest one; absent a day after it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3703,6 +3729,81 @@ func (x *Kept) GetRule() *RetentionRule {
 	return nil
 }
 
+func (x *Kept) GetMinimumDays() uint32 {
+	if x != nil {
+		return x.MinimumDays
+	}
+	return 0
+}
+
+func (x *Kept) GetRefused() *RefusedDeletion {
+	if x != nil {
+		return x.Refused
+	}
+	return nil
+}
+
+// RefusedDeletion is a gateway's attempt to delete points that the minimum retention keeps.
+type RefusedDeletion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"` // such as "purge the group"
+	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`    // Unix nanoseconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RefusedDeletion) Reset() {
+	*x = RefusedDeletion{}
+	mi := &file_provider_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RefusedDeletion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RefusedDeletion) ProtoMessage() {}
+
+func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RefusedDeletion.ProtoReflect.Descriptor instead.
+func (*RefusedDeletion) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *RefusedDeletion) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *RefusedDeletion) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *RefusedDeletion) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 type GroupStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3733,7 +3834,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3745,7 +3846,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3758,7 +3859,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -3927,7 +4028,7 @@ type LostRange struct {
 
 func (x *LostRange) Reset() {
 	*x = LostRange{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3939,7 +4040,7 @@ func (x *LostRange) String() string {
 func (*LostRange) ProtoMessage() {}
 
 func (x *LostRange) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3952,7 +4053,7 @@ func (x *LostRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRange.ProtoReflect.Descriptor instead.
 func (*LostRange) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LostRange) GetVolume() []byte {
@@ -3988,7 +4089,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4101,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4114,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Contact) GetState() string {
@@ -4060,7 +4161,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4173,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4186,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -4152,7 +4253,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4265,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4278,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -4244,7 +4345,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4357,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4370,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -4325,7 +4426,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4337,7 +4438,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4350,7 +4451,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4383,17 +4484,18 @@ type StatusReply struct {
 	Nodes         []*NodeStatus          `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Groups        []*GroupStatus         `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
 	AppliedIndex  uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Edition       uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"` // version ID of this reply; 0: none was requested, or the node does not support editions
-	Changes       bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`  // groups lists only the groups that changed since the edition in StatusRequest.since
-	Hosts         []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`      // not for gateways
-	Level         uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`     // the feature level that all nodes support; 0: the node is older than level 11
+	Edition       uint64                 `protobuf:"fixed64,8,opt,name=edition,proto3" json:"edition,omitempty"`                            // version ID of this reply; 0: none was requested, or the node does not support editions
+	Changes       bool                   `protobuf:"varint,9,opt,name=changes,proto3" json:"changes,omitempty"`                             // groups lists only the groups that changed since the edition in StatusRequest.since
+	Hosts         []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`                                 // not for gateways
+	MinimumDays   uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the minimum retention of all groups; 0: none
+	Level         uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                // the feature level that all nodes support; 0: the node is older than level 11
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4405,7 +4507,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4418,7 +4520,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4491,6 +4593,13 @@ func (x *StatusReply) GetHosts() []*HostRecord {
 	return nil
 }
 
+func (x *StatusReply) GetMinimumDays() uint32 {
+	if x != nil {
+		return x.MinimumDays
+	}
+	return 0
+}
+
 func (x *StatusReply) GetLevel() uint32 {
 	if x != nil {
 		return x.Level
@@ -4510,7 +4619,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4631,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4644,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4575,7 +4684,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4587,7 +4696,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4600,7 +4709,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4620,7 +4729,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4632,7 +4741,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4645,7 +4754,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{61}
+	return file_provider_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -4670,7 +4779,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +4791,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +4804,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{62}
+	return file_provider_proto_rawDescGZIP(), []int{63}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -4708,7 +4817,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4720,7 +4829,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4733,7 +4842,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{63}
+	return file_provider_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4753,7 +4862,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +4874,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +4887,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{64}
+	return file_provider_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4886,13 +4995,14 @@ const file_provider_proto_rawDesc = "" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
 	"\ftakes_deltas\x18\x03 \x01(\bR\vtakesDeltas\x12$\n" +
-	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"C\n" +
+	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"_\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
-	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"@\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1a\n" +
+	"\boverride\x18\x03 \x01(\bR\boverride\"@\n" +
 	"\x10DeleteGroupReply\x12\x16\n" +
 	"\x06points\x18\x01 \x01(\x04R\x06points\x12\x14\n" +
-	"\x05named\x18\x02 \x01(\x04R\x05named\"\xb1\x02\n" +
+	"\x05named\x18\x02 \x01(\x04R\x05named\"\xd4\x02\n" +
 	"\tPointInfo\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -4902,7 +5012,8 @@ const file_provider_proto_rawDesc = "" +
 	"\avolumes\x18\x06 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
 	"pack_bytes\x18\a \x01(\x04R\tpackBytes\x12%\n" +
-	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\x12\x12\n" +
+	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\x12!\n" +
+	"\fminimum_only\x18\t \x01(\bR\vminimumOnly\x12\x12\n" +
 	"\x04lost\x18\x1e \x01(\bR\x04lost\x12\x18\n" +
 	"\adamaged\x18\x1f \x01(\bR\adamaged\"\xb1\x01\n" +
 	"\rPointsRequest\x12\x14\n" +
@@ -4923,9 +5034,10 @@ const file_provider_proto_rawDesc = "" +
 	"\x10NamePointRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x10\n" +
-	"\x0eNamePointReply\"=\n" +
+	"\x0eNamePointReply\"Y\n" +
 	"\x13DeletePointsRequest\x12&\n" +
-	"\x06points\x18\x01 \x03(\v2\x0e.weir.v1.PointR\x06points\"-\n" +
+	"\x06points\x18\x01 \x03(\v2\x0e.weir.v1.PointR\x06points\x12\x1a\n" +
+	"\boverride\x18\x02 \x01(\bR\boverride\"-\n" +
 	"\x11DeletePointsReply\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\xb7\x01\n" +
 	"\rRetentionRule\x12\x12\n" +
@@ -5098,7 +5210,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12\x1f\n" +
 	"\voldest_lost\x18\x05 \x01(\tR\n" +
 	"oldestLost\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xdf\x01\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xb6\x02\n" +
 	"\x04Kept\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
 	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +
@@ -5107,7 +5219,13 @@ const file_provider_proto_rawDesc = "" +
 	"\vold_default\x18\x05 \x01(\bR\n" +
 	"oldDefault\x12\x18\n" +
 	"\aadopted\x18\x06 \x01(\bR\aadopted\x12*\n" +
-	"\x04rule\x18\x1e \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\"\xe5\x05\n" +
+	"\x04rule\x18\x1e \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x12!\n" +
+	"\fminimum_days\x18\a \x01(\rR\vminimumDays\x122\n" +
+	"\arefused\x18\b \x01(\v2\x18.weir.v1.RefusedDeletionR\arefused\"W\n" +
+	"\x0fRefusedDeletion\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\"\xe5\x05\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -5172,7 +5290,7 @@ const file_provider_proto_rawDesc = "" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xed\x02\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\x90\x03\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -5184,7 +5302,8 @@ const file_provider_proto_rawDesc = "" +
 	"\aedition\x18\b \x01(\x06R\aedition\x12\x18\n" +
 	"\achanges\x18\t \x01(\bR\achanges\x12)\n" +
 	"\x05hosts\x18\n" +
-	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\x12\x14\n" +
+	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\x12!\n" +
+	"\fminimum_days\x18\x14 \x01(\rR\vminimumDays\x12\x14\n" +
 	"\x05level\x18\v \x01(\rR\x05level\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -5241,7 +5360,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),                // 0: weir.v1.Point
 	(*PackRef)(nil),              // 1: weir.v1.PackRef
@@ -5294,26 +5413,27 @@ var file_provider_proto_goTypes = []any{
 	(*NodeStatus)(nil),           // 48: weir.v1.NodeStatus
 	(*Shortfall)(nil),            // 49: weir.v1.Shortfall
 	(*Kept)(nil),                 // 50: weir.v1.Kept
-	(*GroupStatus)(nil),          // 51: weir.v1.GroupStatus
-	(*LostRange)(nil),            // 52: weir.v1.LostRange
-	(*Contact)(nil),              // 53: weir.v1.Contact
-	(*StatusRequest)(nil),        // 54: weir.v1.StatusRequest
-	(*GatewayReport)(nil),        // 55: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),          // 56: weir.v1.GroupPolicy
-	(*GroupLag)(nil),             // 57: weir.v1.GroupLag
-	(*StatusReply)(nil),          // 58: weir.v1.StatusReply
-	(*JoinRequest)(nil),          // 59: weir.v1.JoinRequest
-	(*JoinReply)(nil),            // 60: weir.v1.JoinReply
-	(*RemoveRequest)(nil),        // 61: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),          // 62: weir.v1.RemoveReply
-	(*PutPackReply)(nil),         // 63: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),     // 64: weir.v1.FetchPackRequest
-	(*MachineRecord)(nil),        // 65: weir.v1.MachineRecord
-	(*HostRecord)(nil),           // 66: weir.v1.HostRecord
-	(*ChangeMachineRequest)(nil), // 67: weir.v1.ChangeMachineRequest
-	(*ChangeHostRequest)(nil),    // 68: weir.v1.ChangeHostRequest
-	(*ChangeMachineReply)(nil),   // 69: weir.v1.ChangeMachineReply
-	(*ChangeHostReply)(nil),      // 70: weir.v1.ChangeHostReply
+	(*RefusedDeletion)(nil),      // 51: weir.v1.RefusedDeletion
+	(*GroupStatus)(nil),          // 52: weir.v1.GroupStatus
+	(*LostRange)(nil),            // 53: weir.v1.LostRange
+	(*Contact)(nil),              // 54: weir.v1.Contact
+	(*StatusRequest)(nil),        // 55: weir.v1.StatusRequest
+	(*GatewayReport)(nil),        // 56: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),          // 57: weir.v1.GroupPolicy
+	(*GroupLag)(nil),             // 58: weir.v1.GroupLag
+	(*StatusReply)(nil),          // 59: weir.v1.StatusReply
+	(*JoinRequest)(nil),          // 60: weir.v1.JoinRequest
+	(*JoinReply)(nil),            // 61: weir.v1.JoinReply
+	(*RemoveRequest)(nil),        // 62: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),          // 63: weir.v1.RemoveReply
+	(*PutPackReply)(nil),         // 64: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),     // 65: weir.v1.FetchPackRequest
+	(*MachineRecord)(nil),        // 66: weir.v1.MachineRecord
+	(*HostRecord)(nil),           // 67: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil), // 68: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),    // 69: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),   // 70: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),      // 71: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -5363,70 +5483,71 @@ var file_provider_proto_depIdxs = []int32{
 	26, // 44: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
 	49, // 45: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
 	21, // 46: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
-	0,  // 47: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 48: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 49: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	50, // 50: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	53, // 51: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	7,  // 52: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	52, // 53: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	65, // 54: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
-	56, // 55: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	55, // 56: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	57, // 57: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	56, // 58: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	48, // 59: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	51, // 60: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	66, // 61: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	4,  // 62: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 63: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 64: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 65: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	67, // 66: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	68, // 67: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 68: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 69: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 70: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	22, // 71: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	24, // 72: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	27, // 73: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	29, // 74: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	31, // 75: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	33, // 76: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	39, // 77: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	41, // 78: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	43, // 79: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	46, // 80: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	54, // 81: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	59, // 82: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	61, // 83: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 84: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 85: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 86: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 87: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	69, // 88: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	70, // 89: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 90: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 91: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 92: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	23, // 93: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	25, // 94: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	28, // 95: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	30, // 96: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	32, // 97: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	36, // 98: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	40, // 99: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	42, // 100: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	45, // 101: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	47, // 102: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	58, // 103: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	60, // 104: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	62, // 105: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	84, // [84:106] is the sub-list for method output_type
-	62, // [62:84] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	51, // 47: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
+	0,  // 48: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 49: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 50: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	50, // 51: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	54, // 52: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	7,  // 53: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	53, // 54: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	66, // 55: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	57, // 56: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	56, // 57: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	58, // 58: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	57, // 59: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	48, // 60: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	52, // 61: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	67, // 62: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	4,  // 63: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 64: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 65: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 66: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	68, // 67: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	69, // 68: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 69: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 70: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 71: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	22, // 72: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	24, // 73: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	27, // 74: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	29, // 75: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	31, // 76: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	33, // 77: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	39, // 78: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	41, // 79: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	43, // 80: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	46, // 81: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	55, // 82: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	60, // 83: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	62, // 84: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 85: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 86: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 87: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 88: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	70, // 89: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	71, // 90: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 91: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 92: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 93: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	23, // 94: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	25, // 95: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	28, // 96: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	30, // 97: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	32, // 98: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	36, // 99: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	40, // 100: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	42, // 101: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	45, // 102: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	47, // 103: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	59, // 104: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	61, // 105: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	63, // 106: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	85, // [85:107] is the sub-list for method output_type
+	63, // [63:85] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5435,14 +5556,14 @@ func file_provider_proto_init() {
 		return
 	}
 	file_inventory_proto_init()
-	file_provider_proto_msgTypes[53].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   65,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ import (
 // Cluster converts the cluster's status: its nodes, leader and faults.
 func Cluster(st *rpc.StatusReply) api.Cluster {
 	c := api.Cluster{ID: UUID(st.GetCluster()), Leader: st.GetLeader(), Applied: st.GetAppliedIndex(), Faults: nodehealth.Faults(st)}
+	c.MinimumRetention.Days = st.GetMinimumDays()
 	for _, n := range st.GetNodes() {
 		c.Nodes = append(c.Nodes, api.Node{
 			Name: n.GetName(), ID: n.GetId(), Address: n.GetAddress(), Voter: n.GetVoter(), Leader: n.GetLeader(),
@@ -155,7 +156,10 @@ func Kept(g *rpc.GroupStatus) *api.Kept {
 	if k == nil {
 		return nil
 	}
-	out := &api.Kept{LockDays: k.GetLockDays(), LockedPoints: k.GetLockedPoints(), GrowthBytes: int64(k.GetGrowth())}
+	out := &api.Kept{LockDays: k.GetLockDays(), LockedPoints: k.GetLockedPoints(), GrowthBytes: int64(k.GetGrowth()), MinimumDays: k.GetMinimumDays()}
+	if r := k.GetRefused(); r != nil {
+		out.Refused = api.RefusedDeletion{Gateway: r.GetGateway(), Action: r.GetAction(), Time: time.Unix(0, r.GetTime())}
+	}
 	if k.GetOldest() != 0 {
 		out.Oldest = time.Unix(0, k.GetOldest())
 	}

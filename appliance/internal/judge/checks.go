@@ -231,6 +231,15 @@ func (j *judgement) checkRounds() {
 	}
 }
 
+// checkRefusedDeletion reports a gateway's attempt on the group's history. It must not stop a plan, which may be needed next.
+func (j *judgement) checkRefusedDeletion() {
+	if k := j.Group.Kept; k != nil && k.Refused.Gateway != "" {
+		j.report(effect{severity: api.SeverityRisk}, api.RuleDeletionRefused, k.Refused.Text(j.name),
+			api.Step("if no administrator did this, assume a break-in. To see all requests of the gateway, run on each provider node",
+				"weir audit --who "+shell.Word("gateway/"+k.Refused.Gateway)))
+	}
+}
+
 // checkSuspect reports suspect points until they have expired. The gateway's warning about their cause may end earlier.
 func (j *judgement) checkSuspect() {
 	if len(j.Suspect) == 0 || len(j.Volumes) == 0 {

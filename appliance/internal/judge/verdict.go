@@ -29,6 +29,7 @@ func Machine(f Facts) Verdict {
 			j.checkDisks(gaps)
 		}
 	}
+	j.checkRefusedDeletion()
 	j.checkRounds()
 	j.checkSuspect()
 	j.checkEvidence()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -101,7 +102,7 @@ func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (
 		return out, err
 	}
 	r, err := operate(ctx, s, removalTimeout, func(ctx context.Context, c *rpc.Client) (*rpc.DeleteGroupReply, error) {
-		return rpc.NewProviderClient(c).DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: g.GetGroup(), DryRun: dryRun})
+		return rpc.NewProviderClient(c).DeleteGroup(ctx, &rpc.DeleteGroupRequest{Group: g.GetGroup(), DryRun: dryRun, Override: auth.From(ctx).Via == auth.ViaLocal})
 	})
 	if err != nil {
 		return out, err

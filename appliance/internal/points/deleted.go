@@ -168,7 +168,7 @@ func (s *Catalog) deletePointsOf(ctx context.Context, g *group.Group, r group.Re
 		if gone[p.GetNumber()] || p.GetName() != "" || p.GetLockedSeconds() > 0 || !contains(p, r.ID) {
 			continue
 		}
-		switch err := dropPoint(ctx, s.cluster.Calls, p); {
+		switch err := dropPoint(ctx, s.cluster.Calls, p, false); {
 		case err == nil, errors.Is(err, rpc.ErrUnknown): // the retention rule may have been faster
 			gone[p.GetNumber()] = true
 			deleted++

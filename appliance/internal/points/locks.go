@@ -42,7 +42,7 @@ func (s *Policies) Lock(ctx context.Context, group string) (api.Lock, error) {
 	}
 	g := cluster.GroupByID(st, id.String())
 	l := api.Lock{Group: name, Days: g.GetKept().GetLockDays(), Points: g.GetKept().GetLockedPoints(), QuotaBytes: describe.Quota(g).Bytes}
-	l.Text = lockText(l)
+	l.Text = lockText(l, st.GetMinimumDays())
 	return l, nil
 }
 
@@ -77,7 +77,8 @@ func (s *Policies) SetLock(ctx context.Context, group string, in api.LockSet) (a
 	if in.Days < r.GetDaysBefore() && !in.Shorten {
 		l.Refusal = fmt.Sprintf("the group is locked for %d days, which is longer", r.GetDaysBefore())
 	}
-	if l.Text = lockText(l); in.DryRun {
+	st, _, _ := s.cluster.Latest()
+	if l.Text = lockText(l, st.GetMinimumDays()); in.DryRun {
 		l.Text = roomText(l)
 	}
 	return l, nil
@@ -109,8 +110,8 @@ func describeRoom(r *rpc.LockRoom) *api.LockRoom {
 	return out
 }
 
-func lockText(l api.Lock) string {
-	text := fmt.Sprintf("group %s has %s", l.Group, api.Kept{LockDays: l.Days, LockedPoints: l.Points}.LockText())
+func lockText(l api.Lock, minimumDays uint32) string {
+	text := fmt.Sprintf("group %s has %s", l.Group, api.Kept{LockDays: l.Days, LockedPoints: l.Points, MinimumDays: minimumDays}.LockText())
 	if l.QuotaBytes > 0 {
 		text += " and a quota of " + humanize.IBytes(uint64(l.QuotaBytes))
 	}

@@ -86,14 +86,15 @@ func quotaOf(st *rpc.StatusReply, id ident.GroupID) *api.Quota {
 }
 
 // QuotaWatcher returns a function to call after each poll of the cluster. It publishes an event when a group reaches its quota,
-// drops below it, or has its lock changed.
+// drops below it, or has its lock changed, and when the minimum retention changes or prevents a deletion.
 func (s *Policies) QuotaWatcher() func() {
-	full, kept := map[ident.UUID]bool{}, retentionWatch{}
+	full, kept, minimum := map[ident.UUID]bool{}, retentionWatch{}, minimumWatch{}
 	return func() {
 		if s.proc.Phase() == api.HealthStarting {
 			return
 		}
 		st, _, _ := s.cluster.Latest()
+		minimum.look(st, s.proc.Event)
 		own := s.groups.ByID()
 		for _, g := range st.GetGroups() {
 			id, err := rpc.ToUUID(g.GetGroup())

@@ -32,7 +32,7 @@ func NewPolicies(p *daemon.Process, c *cluster.Client, groups Groups) *Policies 
 // Retention implements admin.Retention.
 func (s *Policies) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
-		return s.retentionPlan(ctx, id, name, nil)
+		return s.retentionPlan(ctx, id, name, nil, false)
 	})
 }
 
@@ -45,7 +45,7 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 	}
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
 		rule := &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
-		plan, err := s.retentionPlan(ctx, id, name, rule)
+		plan, err := s.retentionPlan(ctx, id, name, rule, in.DryRun)
 		if err == nil && plan.Retention != r { // the leader would keep fewer points than requested
 			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support minutely retention", rpc.ErrTooOld))
 		}
@@ -75,10 +75,13 @@ func (s *Policies) withGroup(ctx context.Context, group string, do func(context.
 }
 
 // retentionPlan returns a group's retention policy, or the one given in instead, and the points that it would delete.
-func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule) (api.RetentionPlan, error) {
+func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name string, instead *rpc.RetentionRule, dryRun bool) (api.RetentionPlan, error) {
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Rule(ctx, &rpc.RuleRequest{Group: id.UUID[:], Instead: instead})
 	if err != nil {
 		return api.RetentionPlan{}, apierr.FromCluster(err)
+	}
+	if dryRun && r.GetRefusal() != "" { // a real attempt must reach the cluster, which reports it
+		return api.RetentionPlan{}, fmt.Errorf("%w: %s", api.ErrConflict, r.GetRefusal())
 	}
 	out := api.RetentionPlan{Group: name, Retention: retentionOf(r.GetRule())}
 	numbers := r.GetDrops()[:min(len(r.GetDrops()), dropsMax)]
@@ -143,6 +146,9 @@ func (w retentionWatch) look(g *rpc.GroupStatus, event func(level, kind, text st
 		event("warning", "lock.shortened", fmt.Sprintf("the %d-day lock of group %s was shortened: it has %s", before.GetLockDays(), name, now.LockText()))
 	case before != nil && now.LockDays > before.GetLockDays():
 		event("info", "lock.set", fmt.Sprintf("group %s has %s", name, now.LockText()))
+	}
+	if r := g.GetKept().GetRefused(); r != nil && r.GetTime() != before.GetRefused().GetTime() {
+		event("error", "deletion.refused", now.Refused.Text(name))
 	}
 	if g.GetKept().GetAdopted() && !before.GetAdopted() && now.Note != "" {
 		event("info", "retention.adopted", fmt.Sprintf("group %s: %s", name, now.Note))

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -212,9 +214,10 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	return s.drop(ctx, groupPoint{name, p})
 }
 
-// checkDeletable refuses to delete a point that is locked or pinned. point is the name under which the user asked for p.
+// checkDeletable refuses to delete a point that is locked or pinned. point is the name under which the user asked for p. The
+// minimum retention is left to the cluster, which reports the attempt.
 func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string) error {
-	if until := describe.Snapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() {
+	if until := describe.Snapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() && !p.GetMinimumOnly() {
 		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
 	}
 	s.readings.dropExported()
@@ -228,7 +231,16 @@ func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string
 }
 
 func (s *Catalog) drop(ctx context.Context, p groupPoint) error {
-	if err := dropPoint(ctx, s.cluster.Calls, p.PointInfo); err != nil {
+	calls, override := s.cluster.Calls, s.cluster.LocalNode != nil && auth.From(ctx).Via == auth.ViaLocal
+	if st, _, _ := s.cluster.Latest(); override && st.GetMinimumDays() > 0 {
+		node, err := raftstore.DialAs(s.cluster.LocalNode)
+		if err != nil {
+			return err
+		}
+		defer node.Close()
+		calls = rpc.NewProviderClient(node)
+	}
+	if err := dropPoint(ctx, calls, p.PointInfo, override); err != nil {
 		return apierr.FromCluster(err)
 	}
 	s.drops.Add(1)
@@ -239,15 +251,16 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint) error {
 	return nil
 }
 
-// dropPoint removes a point's name and deletes the point. If a named point is still the newest, or a disk is at it, it stays without
-// its name until retention deletes it. Retention may also delete it between the two calls.
-func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo) error {
+// dropPoint removes a point's name and deletes the point. If a named point is the newest, is shown by a disk or lies within the minimum
+// retention, it stays without its name until retention deletes it. Retention may also delete it between the two calls. override lets a
+// node delete an unnamed point that the minimum retention has locked.
+func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo, override bool) error {
 	if p.GetName() != "" {
-		if _, err := calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil {
+		if _, err := calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil || p.GetMinimumOnly() {
 			return err
 		}
 	}
-	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{Points: []*rpc.Point{p.GetPoint()}})
+	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{Points: []*rpc.Point{p.GetPoint()}, Override: override})
 	if (errors.Is(err, rpc.ErrInUse) || errors.Is(err, rpc.ErrUnknown)) && p.GetName() != "" {
 		return nil
 	}

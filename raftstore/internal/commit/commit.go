@@ -75,7 +75,11 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 
 // CheckCommit validates a commit against the State. See meta.State.Check.
 func (s *SessionService) CheckCommit(term uint64, c *chain.Commit) (made meta.Entry, repeat bool, err error) {
-	s.raft.Read(func(st *meta.State) { made, repeat, err = st.Check(term, c) })
+	s.raft.Read(func(st *meta.State) {
+		if made, repeat, err = st.Check(term, c); err == nil && !repeat {
+			err = st.PointsOf(c.Group).CheckLimits(c.Name, c.Timeline)
+		}
+	})
 	return made, repeat, s.raft.ConfirmRefusal(err)
 }
 

@@ -49,12 +49,13 @@ type Gate struct {
 	log       *slog.Logger
 	clones    CloneFinder
 	audit     port.Audit
+	now       func() time.Time
 }
 
 // New returns a Gate. All calls are canceled when ctx ends.
-func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones CloneFinder, audit port.Audit, log *slog.Logger) *Gate {
+func New(ctx context.Context, raft *consensus.Server, m *members.Parts, clones CloneFinder, audit port.Audit, now func() time.Time, log *slog.Logger) *Gate {
 	return &Gate{
-		ctx: ctx, raft: raft, clones: clones, audit: audit, log: log, admission: m.Admission, reports: m.Reports, levels: m.Levels,
+		ctx: ctx, raft: raft, clones: clones, audit: audit, now: now, log: log, admission: m.Admission, reports: m.Reports, levels: m.Levels,
 	}
 }
 
@@ -68,6 +69,9 @@ func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.U
 			g.audit.Refused(g.change(ctx, method, c), err)
 		}
 		return nil, err
+	}
+	if m.Audit == rights.AtLeader {
+		handle = g.withMinimum(c, handle)
 	}
 	reply, err := g.audited(context.WithValue(ctx, recheckKey{}, func() error { return g.decide(m, c) }), method, m.AuditOf(req), c, handle)
 	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Subject {

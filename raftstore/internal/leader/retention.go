@@ -98,7 +98,7 @@ func (c *lockClock) tick(s *meta.State, now time.Time, stored func(ident.GroupID
 		cmds, c.since, c.groups = append(cmds, cmd), c.since.Add(passed), nil
 	}
 	for _, g := range s.Groups() {
-		if g.LockDays > 0 {
+		if s.HasLock(g.ID) {
 			c.groups = append(c.groups, g.ID)
 		}
 	}

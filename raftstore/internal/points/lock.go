@@ -81,6 +81,18 @@ func (s *LockService) SetLock(ctx context.Context, r *rpc.SetLockRequest) (*rpc.
 	return reply, nil
 }
 
+// SetMinimumRetention implements rpc.PointsServer.
+func (s *LockService) SetMinimumRetention(ctx context.Context, r *rpc.SetMinimumRetentionRequest) (*rpc.SetMinimumRetentionReply, error) {
+	if err := s.raft.Consistent(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.levels.RequireEnabled(ctx, meta.LevelHistory); err != nil {
+		return nil, err
+	}
+	_, err := s.raft.Propose(&meta.SetMinimumRetention{Days: r.GetDays(), Shorten: r.GetShorten()})
+	return &rpc.SetMinimumRetentionReply{}, err
+}
+
 // lockDays returns the days of a group's lock; 0: it has none.
 func lockDays(f *consensus.Server, id ident.GroupID) uint32 {
 	g, _ := consensus.Try(f, func(s *meta.State) (meta.Group, error) { return s.Group(id) })

@@ -145,6 +145,7 @@ func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, er
 	info.Lost, info.Damaged = p.readable.Lost(e.Number), p.readable.Damaged(e)
 	info.Verified = e.Number <= verified && !info.Lost
 	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
+	info.MinimumOnly = info.LockedSeconds > 0 && st.PointsOf(e.Point.Group).MinimumOnly()
 	if p.request.GetBrief() {
 		info.Volumes = nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/members"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -48,6 +49,9 @@ func (s *PointService) NamePoint(ctx context.Context, r *rpc.NamePointRequest) (
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+	if err := consensus.View(s.raft, func(st *meta.State) error { return st.PointsOf(p.Group).CheckLimits(r.GetName(), p.Timeline) }); err != nil {
+		return nil, err
+	}
 	_, err = s.raft.Propose(&meta.NamePoint{Point: p, Name: r.GetName()})
 	return &rpc.NamePointReply{}, err
 }
@@ -74,7 +78,11 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 			return nil, fmt.Errorf("%w: a disk shows point %s", rpc.ErrInUse, p)
 		}
 	}
-	done, err := s.raft.Propose(cmd)
+	var deletion meta.Command = cmd
+	if r.GetOverride() && port.Caller(ctx).Role == rights.Node && consensus.View(s.raft, (*meta.State).MinimumDays) > 0 {
+		deletion = &meta.ForceDeletePoints{DeletePoints: *cmd}
+	}
+	done, err := s.raft.Propose(deletion)
 	return &rpc.DeletePointsReply{Deleted: uint64(len(done.Forgotten))}, err
 }
 
@@ -100,7 +108,7 @@ func (s *PointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	cmd := meta.SetRule{Group: group, Rule: toRetention(r.GetRule())}
+	cmd := meta.SetRule{Group: group, Rule: meta.ToRule(r.GetRule())}
 	if cmd.Rule.Minutely == 0 {
 		_, err = s.raft.Propose(&cmd)
 	} else if err = s.levels.RequireEnabled(ctx, members.LevelLocks); err == nil {
@@ -121,22 +129,22 @@ func (s *PointService) Rule(ctx context.Context, r *rpc.RuleRequest) (*rpc.RuleR
 	rule, drops := consensus.Try(s.raft, func(st *meta.State) (meta.Rule, []uint64) {
 		rule := st.RuleOf(group)
 		if r.GetInstead() != nil {
-			rule = toRetention(r.GetInstead())
+			rule = meta.ToRule(r.GetInstead())
 		}
 		return rule, st.ExcessBy(group, rule, math.MaxInt, s.diskShows(group))
 	})
 	listed := min(len(drops), deletesMax)
-	return &rpc.RuleReply{Rule: convert.FromRetention(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}, nil
+	reply := &rpc.RuleReply{Rule: convert.FromRetention(rule), Drops: drops[:listed], Unlisted: uint64(len(drops) - listed)}
+	set := rights.Call{Caller: port.Caller(ctx).Key.Subject, Request: &rpc.SetRuleRequest{Group: r.GetGroup(), Rule: reply.Rule}}
+	if retained := consensus.View(s.raft, func(st *meta.State) *rights.Retained { return rights.CheckMinimum(st, set) }); retained != nil {
+		reply.Refusal = retained.Reason
+	}
+	return reply, nil
 }
 
 // diskShows returns a function that reports whether a standby disk is known to be at a given point of the group.
 func (s *PointService) diskShows(group ident.GroupID) func(number uint64) bool {
 	return func(number uint64) bool { return s.reports.PointInUse(group, number) }
-}
-
-func toRetention(m *rpc.RetentionRule) meta.Rule {
-	return meta.Rule{Last: m.GetLast(), Minutely: m.GetMinutely(), Hourly: m.GetHourly(), Daily: m.GetDaily(), Weekly: m.GetWeekly(),
-		Monthly: m.GetMonthly(), Yearly: m.GetYearly()}
 }
 
 // Together implements rpc.PointsServer.

@@ -92,7 +92,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	addr, leader := s.raft.Core().LeaderWithID()
 	r := &rpc.StatusReply{
 		Cluster: cluster.UUID[:], Node: s.raft.Name(), Leader: port.NodeName(raft.Server{ID: leader}), LeaderAddress: string(addr),
-		AppliedIndex: index, Level: consensus.View(s.raft, (*meta.State).Level),
+		AppliedIndex: index, MinimumDays: consensus.View(s.raft, (*meta.State).MinimumDays), Level: consensus.View(s.raft, (*meta.State).Level),
 	}
 	var reports []*peer.ReportReply
 	if q.GetWatch() {
@@ -249,7 +249,11 @@ func recordGatewayCall(book *contact.Tracker, who port.Identity, r *rpc.StatusRe
 // keptOf describes how far back a group's points reach, and its retention lock. stored is the group's size in bytes.
 func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
-		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted, Rule: convert.FromRetention(s.RuleOf(g.ID))}
+		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted, Rule: convert.FromRetention(s.RuleOf(g.ID)),
+		MinimumDays: s.MinimumDays()}
+	if r, ok := s.PointsOf(g.ID).Refusal(); ok {
+		k.Refused = &rpc.RefusedDeletion{Gateway: r.Gateway, Action: r.Action, Time: r.Time}
+	}
 	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/weirstor/weir/appliance/config"
@@ -28,4 +29,16 @@ func ParsePlaces(list []string) (map[string]string, error) {
 		out[volume] = place
 	}
 	return out, nil
+}
+
+// ParseDays parses the duration of a lock. "none" is 0.
+func ParseDays(text string) (uint32, error) {
+	if text == "none" {
+		return 0, nil
+	}
+	n, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %q is neither a number of days, such as 30, nor none", exit.ErrUsage, text)
+	}
+	return uint32(n), nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -40,7 +39,7 @@ func groupLock(r *cli.Remote) *cobra.Command {
 			if len(args) == 1 {
 				return d.Lock(c.Context(), args[0])
 			}
-			if in.Days, err = parseDays(args[1]); err == nil && quota != "" {
+			if in.Days, err = cli.ParseDays(args[1]); err == nil && quota != "" {
 				in.QuotaBytes, err = cli.ParseSize(quota)
 			}
 			if err != nil {
@@ -58,17 +57,6 @@ func groupLock(r *cli.Remote) *cobra.Command {
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show the space that the lock needs")
 	f.BoolVar(&in.Shorten, "shorten", false, "allow fewer days than now; older points lose their lock immediately")
 	return c
-}
-
-func parseDays(text string) (uint32, error) {
-	if text == "none" {
-		return 0, nil
-	}
-	n, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 32)
-	if err != nil {
-		return 0, fmt.Errorf("%w: %q is neither a number of days, such as 30, nor none", exit.ErrUsage, text)
-	}
-	return uint32(n), nil
 }
 
 // groupQuota shows or sets the quota of a group at the provider.

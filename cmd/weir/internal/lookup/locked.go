@@ -46,7 +46,7 @@ func WarnOfLockedNamesakes(c *cobra.Command, d *client.Client, name, group strin
 		return
 	}
 	for _, g := range st.Groups {
-		if g.ID == chosen.ID || g.Kept != nil && g.Kept.LockDays == 0 || !sameGateway(g, chosen) {
+		if g.ID == chosen.ID || g.Kept != nil && g.Kept.LockedPoints == 0 || !sameGateway(g, chosen) {
 			continue
 		}
 		points, _, _ := PointQuery{Budget: DefaultBudget}.Fetch(c.Context(), d, g.ID)
@@ -120,7 +120,7 @@ func lockedElsewhere(ctx context.Context, d *client.Client, st api.Status, volum
 	}
 	for _, g := range st.Groups {
 		// A scope does not exclude the other groups of the same gateway, because a restore can rename a group.
-		if g.ID == at.Group || g.Kept != nil && g.Kept.LockDays == 0 || !inScope(g, scope) && !sameGateway(g, st.Groups[chosen]) {
+		if g.ID == at.Group || g.Kept != nil && g.Kept.LockedPoints == 0 || !inScope(g, scope) && !sameGateway(g, st.Groups[chosen]) {
 			continue
 		}
 		points := make([]api.Snapshot, 1)

@@ -1,0 +1,72 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// MinimumRetention implements admin.Locks.
+func (s *Policies) MinimumRetention(ctx context.Context) (api.MinimumRetention, error) {
+	c, err := s.cluster.Up()
+	if err != nil {
+		return api.MinimumRetention{}, err
+	}
+	st, err := c.Refresh(ctx)
+	return api.MinimumRetention{Days: st.GetMinimumDays()}, err
+}
+
+// SetMinimumRetention implements admin.Locks.
+func (s *Policies) SetMinimumRetention(ctx context.Context, in api.MinimumRetentionSet) (out api.MinimumRetention, err error) {
+	if _, err := s.cluster.Up(); err != nil {
+		return out, err
+	}
+	if s.cluster.LocalNode == nil {
+		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the minimum retention", api.ErrForbidden), "run the command at a provider node")
+	}
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	client, err := raftstore.DialAs(s.cluster.LocalNode)
+	if err != nil {
+		return out, err
+	}
+	defer client.Close()
+	_, err = rpc.NewPointsClient(client).SetMinimumRetention(ctx, &rpc.SetMinimumRetentionRequest{Days: in.Days, Shorten: in.Shorten})
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		return out, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support a minimum retention", rpc.ErrTooOld))
+	case errors.Is(err, rpc.ErrInUse):
+		return out, api.Advise(apierr.FromCluster(err), "root on a provider node can shorten it: weir cluster retention %d --shorten", in.Days)
+	case err != nil:
+		return out, apierr.FromCluster(err)
+	}
+	_, _ = s.cluster.Refresh(ctx) // after a failure, the status shows the change with the next poll
+	return api.MinimumRetention{Days: in.Days}, nil
+}
+
+// minimumWatch lets every daemon report a change of the minimum retention.
+type minimumWatch struct {
+	days    uint32
+	applied uint64 // the log index at which days was seen, because a node that lags reports an earlier value
+}
+
+func (w *minimumWatch) look(st *rpc.StatusReply, event func(level, kind, text string)) {
+	if st.GetAppliedIndex() <= w.applied {
+		return
+	}
+	switch now := (api.MinimumRetention{Days: st.GetMinimumDays()}); {
+	case now.Days < w.days:
+		event("warning", "lock.shortened", fmt.Sprintf("the %d-day minimum retention was shortened: %s", w.days, now.Text()))
+	case now.Days > w.days && w.applied > 0:
+		event("info", "lock.set", now.Text())
+	}
+	*w = minimumWatch{st.GetMinimumDays(), st.GetAppliedIndex()}
+}
