@@ -137,6 +137,7 @@ func (s *Service) run(machine string, r record) {
 		defer cancel()
 		defer s.scratch.begin(p)()
 		source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
+		source.HoldBackParts = func(ctx context.Context) bool { return s.holdBackParts(ctx, machine) }
 		_ = source.Tidy(ctx) // the first round repeats it and reports the error
 		err := protect.Run(ctx, protect.Options{Machine: machine, Source: siteSource{source, s, machine, r.QMP != ""}, Target: s.protections, Logger: s.proc.Log})
 		if !errors.Is(err, protect.ErrEnded) || s.outlivesProtector(machine) {

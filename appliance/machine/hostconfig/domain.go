@@ -47,12 +47,35 @@ func (m *Machine) DomainXML() (string, error) {
 	if def.OS == api.GuestWindows { // a domain controller learns from a new generation ID that it was restored
 		d.GenID = &libvirtxml.DomainGenID{}
 	}
-	if def.Firmware == api.FirmwareUEFISecure {
+	if def.OS == api.GuestWindows && !m.Emulated {
+		enlighten(&d)
+	}
+	if def.TPM.Model != "" {
+		emulator := &libvirtxml.DomainTPMBackendEmulator{Version: def.TPM.Version, PersistentState: yesOrNo(m.KeepTPM)}
+		d.Devices.TPMs = []libvirtxml.DomainTPM{{Model: def.TPM.Model, Backend: &libvirtxml.DomainTPMBackend{Emulator: emulator}}}
+	}
+	if def.Firmware == api.FirmwareUEFISecure || def.UEFICode.SMM {
 		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
 	m.addDisks(d.Devices)
 	m.addInterfaces(d.Devices)
 	return d.Marshal()
+}
+
+// enlighten adds the Hyper-V interfaces that KVM offers on every processor. Without them, Windows is slow, and may crash on a busy host.
+func enlighten(d *libvirtxml.Domain) {
+	on := libvirtxml.DomainFeatureState{State: "on"}
+	d.Features.HyperV = &libvirtxml.DomainFeatureHyperV{Relaxed: &on, VAPIC: &on, VPIndex: &on, Synic: &on,
+		Spinlocks: &libvirtxml.DomainFeatureHyperVSpinlocks{DomainFeatureState: on, Retries: 8191},
+		STimer:    &libvirtxml.DomainFeatureHyperVSTimer{DomainFeatureState: on}}
+	d.Clock.Timer = []libvirtxml.DomainTimer{{Name: "hypervclock", Present: "yes"}}
+}
+
+func yesOrNo(yes bool) string {
+	if yes {
+		return "yes"
+	}
+	return "no"
 }
 
 // commonDevices returns the devices that every domain has.
@@ -74,20 +97,24 @@ func (m *Machine) osXML() *libvirtxml.DomainOS {
 	if m.Definition.Firmware == api.FirmwareBIOS {
 		return x
 	}
-	secure := "no"
-	if m.Definition.Firmware == api.FirmwareUEFISecure {
-		secure = "yes"
-	}
-	x.Firmware = "efi"
-	x.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{Features: []libvirtxml.DomainOSFirmwareFeature{
-		{Name: "enrolled-keys", Enabled: secure},
-		{Name: "secure-boot", Enabled: secure},
-	}}
 	if store, ok := m.variables(); ok && store.Kind == File {
 		x.NVRam = &libvirtxml.DomainNVRam{NVRam: store.Place} // the only form that libvirt before 8.5 accepts
 	} else if ok {
 		x.NVRam = &libvirtxml.DomainNVRam{Source: newSourceXML(store)}
 	}
+	if m.Loader != "" {
+		x.Loader = &libvirtxml.DomainLoader{Path: m.Loader, Readonly: "yes", Type: "pflash", Secure: yesOrNo(m.Definition.UEFICode.SMM)}
+		return x
+	}
+	if m.RawFirmware && x.NVRam != nil {
+		x.Loader, x.NVRam.Format = &libvirtxml.DomainLoader{Format: "raw"}, "raw"
+	}
+	secure := yesOrNo(m.Definition.Firmware == api.FirmwareUEFISecure)
+	x.Firmware = "efi"
+	x.FirmwareInfo = &libvirtxml.DomainOSFirmwareInfo{Features: []libvirtxml.DomainOSFirmwareFeature{
+		{Name: "enrolled-keys", Enabled: secure},
+		{Name: "secure-boot", Enabled: secure},
+	}}
 	return x
 }
 

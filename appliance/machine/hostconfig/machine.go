@@ -27,6 +27,12 @@ type Machine struct {
 	Emulated bool
 	// Reconnect makes the guest wait for an NBD server that restarts. libvirt before 9.2 ignores it, and its schema rejects it.
 	Reconnect bool
+	// RawFirmware keeps libvirt from choosing firmware in qcow2, which cannot use the raw variables. The schema before 9.2 rejects it.
+	RawFirmware bool
+	// Loader is the path of a file with the definition's UEFICode. If it is empty, the hypervisor chooses the firmware.
+	Loader string
+	// KeepTPM makes the state of the TPM outlive the domain, as the disks do.
+	KeepTPM bool
 	// RunID, if set, is stored in the domain's metadata as the attribute id of an element run in MetadataNamespace.
 	RunID string
 	// OverlayDir is an absolute directory for qcow2 files that receive the machine's writes and leave the disks unchanged.

@@ -9,7 +9,7 @@ import (
 )
 
 // VariablesBytes is the size of the variable store of OVMF's 4 MiB build, which Debian, Ubuntu, RHEL and Proxmox VE ship. A store
-// of another size belongs to another build, and the firmware does not start with it.
+// of another size belongs to another build, and is usable only with the code of that build.
 const VariablesBytes = 528 << 10
 
 // Volume is a volume that a group has at some recovery point.
@@ -20,7 +20,7 @@ type Volume struct {
 }
 
 // Fit returns a copy of the valid definition d that uses the given volumes, because volumes are created and deleted without a change
-// of the definition. Each disk gets a sector size. The notes describe the differences for users.
+// of the definition. Each disk gets a sector size, and the stored domain is left out. The notes describe the differences for users.
 func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	unused := map[string]Volume{}
@@ -28,12 +28,9 @@ func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 		unused[v.Name] = v
 	}
 	fitted = d
-	fitted.Disks, fitted.NICs = nil, slices.Clone(d.NICs)
-	if name := d.UEFIVariables; name != "" {
-		if unused[name].Size != VariablesBytes {
-			fitted.UEFIVariables = ""
-			note("volume %q is missing or is not a UEFI variable store of 528 KiB, so the machine starts with default variables", name)
-		}
+	fitted.Disks, fitted.NICs, fitted.Domain = nil, slices.Clone(d.NICs), ""
+	notes = fitPlatform(&fitted, unused)
+	for _, name := range []string{d.UEFIVariables, d.UEFICode.Volume, d.TPM.Volume} {
 		delete(unused, name)
 	}
 	attach := func(disk Disk) {
@@ -59,6 +56,10 @@ func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 		if _, ok := unused[v.Name]; !ok {
 			continue
 		}
+		if listsAllDisks(d) {
+			note("volume %q is left out, because the machine did not have it at this point", v.Name)
+			continue
+		}
 		if len(fitted.Disks) == DisksMax {
 			note("volume %q is left out, because a machine has at most %d disks", v.Name, DisksMax)
 			continue
@@ -72,6 +73,11 @@ func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 		fitted.Chipset = Chipset(d)
 	}
 	return fitted, notes
+}
+
+// listsAllDisks reports whether d comes from a round of a VM. Any other volume is then that of a removed disk, firmware or TPM.
+func listsAllDisks(d Definition) bool {
+	return d.Domain != "" || slices.ContainsFunc(d.Disks, func(x Disk) bool { return x.ID != "" })
 }
 
 // defaultBus returns the bus for a disk that names none: one for which the guest is likely to have a driver.

@@ -39,7 +39,11 @@ func readLibvirt(domain *element) (Imported, error) {
 		case "name", "title", "description", "currentMemory", "genid", "iothreads", "on_poweroff", "on_reboot", "on_crash", "pm", "resource", "seclabel":
 			// The machine gets its own, or does not need them.
 		case "features":
-			b.dropOthers(e, "<features>", "acpi apic pae smm vmport")
+			kept := "acpi apic pae smm vmport"
+			if b.Definition.OS == api.GuestWindows {
+				kept += " hyperv"
+			}
+			b.dropOthers(e, "<features>", kept)
 		case "devices":
 			buses := libvirtBuses(e)
 			for _, device := range e.children {

@@ -83,6 +83,7 @@ func check(d Definition, bound bool) *fieldError {
 	c.require(d.UUID == "" || uuidPattern.MatchString(d.UUID), "uuid", "%.40q is not a UUID in lower case", d.UUID)
 	c.label("uefi_variables", d.UEFIVariables)
 	c.require(d.UEFIVariables == "" || d.Firmware != api.FirmwareBIOS, "uefi_variables", "a machine with BIOS has no UEFI variables")
+	c.platform(d)
 	c.disks(d, bound)
 	c.nics(d.NICs)
 	c.require(d.Sockets >= 0 && d.Sockets <= CPUsMax, "sockets", "%d is not between 1 and %d", d.Sockets, CPUsMax)

@@ -23,9 +23,9 @@ func (b *builder) drop(line int, format string, args ...any) {
 	}
 }
 
-func (b *builder) dropTPM(line int) {
-	b.drop(line, "the TPM; a disk that is encrypted with it, for example by BitLocker, will ask for its recovery key")
-}
+const droppedTPM = "the TPM; a disk that is encrypted with it, for example by BitLocker, will ask for its recovery key"
+
+func (b *builder) dropTPM(line int) { b.drop(line, droppedTPM) }
 
 // Warnings returns what was dropped as the warnings of a definition. They have no line numbers, because these change while the
 // hardware stays the same.

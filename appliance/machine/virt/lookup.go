@@ -16,6 +16,11 @@ func ParseUUID(text string) (libvirt.UUID, error) {
 	return libvirt.UUID(id), nil
 }
 
+// FormatUUID returns a UUID with hyphens, as libvirt writes it.
+func FormatUUID(id libvirt.UUID) string {
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
 // VolumePath returns the path of a volume in a storage pool, which must be active.
 func VolumePath(l *libvirt.Libvirt, poolName, volumeName string) (string, error) {
 	pool, err := l.StoragePoolLookupByName(poolName)

@@ -121,6 +121,14 @@ func (n *Node) Set(name, value string) {
 	n.Attrs = append(slices.DeleteFunc(n.Attrs, func(a Attribute) bool { return a.Name == name }), Attribute{name, value})
 }
 
+// Unset removes an attribute, if n has it.
+func (n *Node) Unset(name string) {
+	n.Attrs = slices.DeleteFunc(n.Attrs, func(a Attribute) bool { return a.Name == name })
+}
+
+// SetContent replaces the children of n with a text.
+func (n *Node) SetContent(text string) { n.Children = []*Node{{Text: text}} }
+
 // Add appends a child.
 func (n *Node) Add(child *Node) { n.Children = append(n.Children, child) }
 

@@ -3,6 +3,7 @@ package vm
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
@@ -104,24 +105,22 @@ func extend(ranges []target.Range, from, to int64) []target.Range {
 	return ranges
 }
 
-// sendNVRAM sends what has changed in the UEFI variables, which are too small to need a bitmap.
-func sendNVRAM(ctx context.Context, d *protect.Disk, place client.Place) error {
-	return withExport(ctx, d, place, func(e export) error {
-		piece := make([]byte, min(d.Size, api.RoundWriteMax))
-		for off := int64(0); off < d.Size; off += int64(len(piece)) {
-			piece = piece[:min(int64(len(piece)), d.Size-off)]
-			have, err := d.Hashes(ctx, off, int64(len(piece)))
-			if err == nil {
-				_, err = e.ReadAt(piece, off)
-			}
-			if err == nil {
-				_, err = d.SendDiffering(ctx, piece, off, have)
-			}
-			if err != nil {
-				return fmt.Errorf("copying the UEFI variables: %w", err)
-			}
+// sendSmall sends what has changed in the UEFI variables, the firmware or the TPM, which are too small to need a bitmap.
+func sendSmall(ctx context.Context, d *protect.Disk, src io.ReaderAt) error {
+	piece := make([]byte, min(d.Size, api.RoundWriteMax))
+	for off := int64(0); off < d.Size; off += int64(len(piece)) {
+		piece = piece[:min(int64(len(piece)), d.Size-off)]
+		have, err := d.Hashes(ctx, off, int64(len(piece)))
+		if err == nil {
+			_, err = src.ReadAt(piece, off)
 		}
-		d.MarkCompared()
-		return d.Send(ctx, e, d.Lost)
-	})
+		if err == nil {
+			_, err = d.SendDiffering(ctx, piece, off, have)
+		}
+		if err != nil {
+			return fmt.Errorf("copying %s: %w", d.Name, err)
+		}
+	}
+	d.MarkCompared()
+	return d.Send(ctx, src, d.Lost)
 }

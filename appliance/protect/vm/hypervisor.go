@@ -89,6 +89,10 @@ type inventory struct {
 	Memory int64  `json:"memory,omitempty"`
 	CPUs   int    `json:"cpus,omitempty"`
 	Board  string `json:"board,omitempty"` // QEMU's machine type
+
+	// With libvirt. A holder does not report them.
+	parts  partFiles
+	domain string // from storeddomain.Read
 }
 
 // disk is a disk of a VM.

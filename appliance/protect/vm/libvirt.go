@@ -12,6 +12,8 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"github.com/weirstor/weir/appliance/machine/platform"
+	"github.com/weirstor/weir/appliance/machine/storeddomain"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 )
@@ -97,6 +99,13 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 			}
 		}
 		if domain, err = v.liveDefinition(l); err != nil {
+			return err
+		}
+		platform.Resolve(l, domain)
+		if inv.parts, err = v.locateParts(l, domain); err != nil {
+			return err
+		}
+		if inv.domain, err = storeddomain.Read(l, v.domain); err != nil {
 			return err
 		}
 		// This form has the processor as it is configured, rather than as it was resolved for this host.

@@ -19,6 +19,10 @@ import (
 // jobPatience is how long a round that has done some work waits for its next job to begin.
 const jobPatience = 10 * time.Minute
 
+// tpmRetriesMax limits the jobs that are repeated because the TPM changed while they began. A guest that writes to its TPM all the time
+// still gets a point, whose TPM is a moment newer than its disks.
+const tpmRetriesMax = 3
+
 var jobDelays = backoff.Policy{First: 250 * time.Millisecond, Max: 5 * time.Second}
 
 // liveRound is a round of a running VM. It runs backup jobs until one of them completes all the work that is left.
@@ -31,6 +35,8 @@ type liveRound struct {
 	jobs     int    // that were attempted
 	previous string // the latest job that has succeeded
 	complete bool   // the copies show that job's moment
+
+	tpmRetries int
 }
 
 // idle reports whether the round needs no backup, because the bitmaps since the last sealed round were all empty when the VM was described.
@@ -127,6 +133,9 @@ func (l *liveRound) runJob(ctx context.Context, freeze bool) (snapshot, error) {
 	for _, t := range l.transfers {
 		request.Since = append(request.Since, t.Since)
 	}
+	if _, err := s.parts.rereadTPM(); err != nil {
+		return snapshot{}, err
+	}
 	l.jobs++
 	holder, err := startHolder(s.machine)
 	if err != nil {
@@ -156,6 +165,10 @@ func (s relaySocket) export(name string) client.Place {
 // readBackup adds the changes since the previous job to the work, and does as much of it as the pace allows.
 func (l *liveRound) readBackup(ctx context.Context, socket relaySocket, snap snapshot) error {
 	l.round.Waiting("")
+	tpmChanged, err := l.source.parts.rereadTPM() // if not, it had this state at the moment of the backup
+	if err != nil {
+		return err
+	}
 	deadline, config := time.Now().Add(l.pace.jobTime), l.source.config
 	b := sendCounts{inherited: l.changedBytes()}
 	for i, t := range l.transfers {
@@ -191,9 +204,13 @@ func (l *liveRound) readBackup(ctx context.Context, socket relaySocket, snap sna
 		l.round.Backlog.Widen()
 		b = sendCounts{}
 	}
+	if complete && tpmChanged && l.tpmRetries < tpmRetriesMax {
+		complete, l.tpmRetries = false, l.tpmRetries+1
+	}
 	l.complete, l.pace = complete, l.pace.after(b, overran)
 	if complete && snap.Inventory.NVRAM != nil {
-		return sendNVRAM(ctx, l.round.Disks[len(l.transfers)], socket.export(config.nvramExport()))
+		d := l.round.Disks[len(l.transfers)]
+		return withExport(ctx, d, socket.export(config.nvramExport()), func(e export) error { return sendSmall(ctx, d, e) })
 	}
 	return nil
 }

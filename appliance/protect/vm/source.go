@@ -14,6 +14,9 @@ import (
 
 // Source is the protect.Source, protect.Quiescer and protect.Releaser of one VM.
 type Source struct {
+	// HoldBackParts, if set, reports whether a round must leave out the firmware and the TPM.
+	HoldBackParts func(context.Context) bool
+
 	machine string
 	config  Config
 	files   durable.Files
@@ -25,6 +28,7 @@ type Source struct {
 	copied      bool      // the first copy is known to be complete
 	tidy        bool      // no round has left anything behind
 	described   inventory // by the latest Describe
+	parts       parts     // from that until the end of Copy
 	describedAt time.Time // before that began to inspect the VM
 	warnings    []string  // from the latest round
 }
@@ -132,7 +136,9 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	}
 	s.described = inv
 	s.images.setDisks(inv.Disks)
-	m := protect.Machine{Identity: inv.Identity, Disks: inv.sourceDisks(), Warnings: append(warnings, inv.Warnings...)}
+	var leftOut []string
+	s.parts, leftOut = s.readParts(ctx, inv)
+	m := protect.Machine{Identity: inv.Identity, Disks: append(inv.sourceDisks(), s.parts.disks()...), Warnings: slices.Concat(warnings, inv.Warnings, leftOut)}
 	if !s.copied {
 		m.Allocated = inv.allocated()
 	}
@@ -159,7 +165,9 @@ func (s *Source) Tidy(ctx context.Context) error {
 func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Result, err error) {
 	s.warnings = nil
 	s.copied = s.copied || slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return d.Since != "" })
+	defer func() { s.parts = parts{} }() // the firmware takes megabytes
 	inv := s.described
+	r.MaySkip = r.MaySkip && s.parts.unchanged(ctx, r)
 	switch {
 	case inv.Running && s.idle(r):
 		result = protect.Result{Moment: s.describedAt, Skipped: true}
@@ -168,16 +176,19 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	default:
 		result, err = s.copyStopped(ctx, r)
 	}
+	if err == nil && !result.Skipped {
+		err = s.parts.send(ctx, r)
+	}
 	if err != nil {
 		return result, err
 	}
 	if r.Last && inv.Running && !inv.Paused {
 		return result, errors.New("another program has started or resumed the VM during the cutover")
 	}
-	if result.Definition, err = definition(s.machine, inv); err != nil {
+	if result.Definition, err = s.definition(inv); err != nil {
 		s.warnings = append(s.warnings, fmt.Sprintf("the VM's definition is not stored with its recovery points: %v", err))
 	}
-	return result, nil
+	return result, recordDomain(s.files, s.dir, s.described.domain)
 }
 
 // Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a connection.

@@ -121,8 +121,7 @@ func (d Domain) Define(ctx context.Context, m hostconfig.Machine) error {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(defineGrace, cancel) })()
 	return d.h.do(call, func(l *libvirt.Libvirt) error {
 		if earlier, err := d.lookup(l); err == nil {
-			id := earlier.UUID[:]
-			m.Definition.UUID = fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+			m.Definition.UUID = virt.FormatUUID(earlier.UUID)
 		} else if !virt.HasCode(err, libvirt.ErrNoDomain) {
 			return err
 		}

@@ -12,12 +12,14 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/platform"
 	"github.com/weirstor/weir/appliance/machine/virt"
 )
 
 // Host is what a hypervisor offers to new machines.
 type Host struct {
 	KVM      bool
+	TPM      bool // it can emulate one
 	Firmware []api.Firmware
 	// AvailableMemory is in bytes, and includes the page cache.
 	AvailableMemory int64
@@ -48,6 +50,7 @@ func (h *Hypervisor) Host(ctx context.Context) (host Host, err error) {
 				host.Firmware = append(host.Firmware, api.FirmwareUEFISecure)
 			}
 		}
+		host.TPM = platform.EmulatesTPM(l)
 		version, err := l.ConnectGetLibVersion()
 		if err != nil {
 			return err
@@ -92,6 +95,22 @@ func (h *Hypervisor) Interface(ctx context.Context, name string) (exists, isBrid
 		return found.Unmarshal(text)
 	})
 	return err == nil, err == nil && found.Bridge != nil
+}
+
+// Network reports whether a name stands for a network of libvirt, and whether that is active. A Linux bridge of the name takes precedence.
+func (h *Hypervisor) Network(ctx context.Context, name string) (exists, active bool) {
+	if _, isBridge := h.Interface(ctx, name); isBridge {
+		return false, false
+	}
+	var state int32
+	err := h.do(ctx, func(l *libvirt.Libvirt) error {
+		network, err := l.NetworkLookupByName(name)
+		if err == nil {
+			state, err = l.NetworkIsActive(network)
+		}
+		return err
+	})
+	return err == nil, err == nil && state != 0
 }
 
 // driverOf returns the driver of a local interface, or "". It does not read sysfs, which may show another network namespace.

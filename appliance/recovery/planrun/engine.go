@@ -47,6 +47,11 @@ type Prepared struct {
 	Disks    map[string]hostconfig.Disk
 	Warnings []string
 
+	// Read returns the content of the volume of the firmware or the TPM.
+	Read func(ctx context.Context, volume string) ([]byte, error)
+	// Origin identifies the state with which the disks began. A TPM keeps the machine's changes for as long as it stays the same.
+	Origin string
+
 	// InUse says that a machine has the disks open. Unless that is the run's own domain, the run must not start another.
 	InUse bool
 	// Restart says that the domain has run before. It keeps its definition, which an operator may have changed, unless that refers to

@@ -237,7 +237,7 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 	if err != nil {
 		return err
 	}
-	hardware := hostconfig.Machine{Definition: m.prepared.Definition, Disks: m.prepared.Disks, Emulated: !offer.KVM, Reconnect: true}
+	hardware := hostconfig.Machine{Definition: m.prepared.Definition, Disks: m.prepared.Disks, Emulated: !offer.KVM, Reconnect: true, RawFirmware: true}
 	if m.kind == api.RunDrill {
 		// A drill must not endanger the machines that already run on the hypervisor. A recovery is attempted in any case.
 		if err := m.host.reserve(hardware.Definition.MemoryBytes); err != nil {
@@ -248,26 +248,22 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 			return err
 		}
 	} else {
-		m.connectToBridges(&hardware)
+		m.connectToBridges(ctx, &hardware)
 	}
-	if state <= hypervisor.Off {
-		if err := m.awaitUnused(ctx); err != nil {
-			return err
-		}
-		if err := m.define(ctx, hardware, state); err != nil {
-			return err
-		}
+	if state > hypervisor.Off {
+		return m.domain.Create(ctx)
 	}
-	return m.domain.Create(ctx)
-}
-
-func (m *machine) define(ctx context.Context, hardware hostconfig.Machine, state hypervisor.State) error {
+	if err := m.awaitUnused(ctx); err != nil {
+		return err
+	}
 	if m.prepared.Restart && state == hypervisor.Off {
-		if outdated, err := m.domain.UsesClone(ctx, m.prepared.DeletedClone); err != nil || !outdated {
+		if outdated, err := m.domain.UsesClone(ctx, m.prepared.DeletedClone); err != nil {
 			return err
+		} else if !outdated {
+			return m.domain.Create(ctx)
 		}
 	}
-	return m.domain.Define(ctx, hardware)
+	return m.defineAndCreate(ctx, hardware)
 }
 
 // releaseGrace is how long the connections of a machine that was just powered off may stay open.

@@ -33,7 +33,7 @@ func Networks(d api.MachineDefinition) (names []string) {
 
 // connectToBridges connects the NICs of a move or a failover. A NIC whose network is not mapped is left out, because a machine
 // without one of its networks is more useful in a disaster than no machine.
-func (m *machine) connectToBridges(hardware *hostconfig.Machine) {
+func (m *machine) connectToBridges(ctx context.Context, hardware *hostconfig.Machine) {
 	bridges, nics := m.journal.current().Networks, hardware.Definition.NICs
 	hardware.Definition.NICs = nil
 	for i, nic := range nics {
@@ -43,7 +43,11 @@ func (m *machine) connectToBridges(hardware *hostconfig.Machine) {
 			continue
 		}
 		hardware.Definition.NICs = append(hardware.Definition.NICs, nic)
-		hardware.Networks = append(hardware.Networks, hostconfig.Network{Bridge: bridge})
+		network := hostconfig.Network{Bridge: bridge}
+		if exists, _ := m.host.Network(ctx, bridge); exists {
+			network = hostconfig.Network{Libvirt: bridge}
+		}
+		hardware.Networks = append(hardware.Networks, network)
 	}
 }
 

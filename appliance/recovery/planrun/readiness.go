@@ -112,9 +112,7 @@ func (c *readinessCheck) connect(ctx context.Context, name string) (*host, hyper
 }
 
 func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hypervisor.Host, group, domain string, d api.MachineDefinition) {
-	if d.Firmware != "" && !slices.Contains(offer.Firmware, d.Firmware) {
-		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
-	}
+	c.checkPlatform(ctx, h, offer, group, d)
 	if d.UEFIVariables != "" && offer.VariablesOnlyInFiles {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%s can start only if its UEFI variables are in a standby file, and not in a drill, "+
 			"because hypervisor %s has a libvirt older than 8.5. Upgrade libvirt there.", group, h.name))
@@ -125,7 +123,11 @@ func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hyperv
 			c.problem("%s is connected to network %s. Map that network to a bridge under networks in the plan.", group, networkOf(nic))
 			continue
 		}
+		isNetwork, active := h.Network(ctx, bridge)
 		switch exists, isBridge := h.Interface(ctx, bridge); {
+		case active:
+		case isNetwork:
+			c.problem("Network %s of hypervisor %s is not active. Run: virsh -c %s net-start %s", bridge, h.name, shell.Word(h.uri), shell.Word(bridge))
 		case !exists:
 			c.problem("Hypervisor %s has no bridge %s.", h.name, bridge)
 		case !isBridge:

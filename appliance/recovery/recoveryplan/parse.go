@@ -68,7 +68,7 @@ type machineKeys struct {
 
 var (
 	planName   = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,31}$`)
-	bridgeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,14}$`)
+	bridgeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`) // or a network of libvirt
 )
 
 // CheckName returns an error unless name can be a plan's.

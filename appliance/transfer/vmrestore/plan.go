@@ -29,6 +29,9 @@ type Plan struct {
 	Stamp   string // changes when an image is written; meaningless while the VM runs or is guarded
 	Disks   []api.RestoredDisk
 	Notes   []string
+
+	// Confirmation is set if the Notes list resources of the host that a domain from the cluster names. Sync needs it as Target.Confirmed.
+	Confirmation string
 }
 
 // job is a Plan with everything that is needed to carry it out.
@@ -39,6 +42,8 @@ type job struct {
 	preview bool    // a Sync may be running
 	domain  domain  // its root is changed to the definition after the restore
 	disks   []*disk // those that get the point's content
+
+	platform platformWork
 }
 
 // disk is a disk of the point and its image.
@@ -83,6 +88,9 @@ func (j *job) plan(ctx context.Context) error {
 		if err := prepare(l); err != nil {
 			return err
 		}
+		if err := j.matchPlatform(ctx, l); err != nil {
+			return err
+		}
 		return j.matchDisks(ctx, l)
 	})
 	if err == nil && !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk }) {
@@ -113,9 +121,6 @@ func (j *job) checkDomain(l *libvirt.Libvirt) error {
 	saved, err := l.DomainHasManagedSaveImage(d.handle, 0)
 	if saved != 0 {
 		j.note("the VM's saved memory does not fit the restored disks, and is deleted; an undo does not bring it back")
-	}
-	if d.root.Find("devices", "tpm") != nil {
-		j.note("the state of the VM's TPM is not in the recovery point, and stays as it is")
 	}
 	for _, id := range d.root.All("genid") {
 		id.Children = nil // a domain controller learns from a new generation ID that it was restored

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/appliance/machine/platform"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/blocksync"
@@ -19,8 +20,24 @@ import (
 type Point struct {
 	Conn       grpc.ClientConnInterface // to the provider cluster
 	ID         *rpc.Point
-	Definition api.MachineDefinition // needed only to create the domain or a disk
+	Definition api.MachineDefinition
 	Disks      []Disk
+
+	// Two stored domains, either of which may be empty. A missing VM gets Domain, which comes from the cluster, or else Known, which is
+	// the gateway's own copy.
+	Domain, Known string
+
+	volumes []*rpc.VolumeState
+}
+
+// volume returns the complete volume with a name, or nil.
+func (p Point) volume(name string) *rpc.VolumeState {
+	for _, v := range p.volumes {
+		if v.GetName() == name && !v.GetPartial() {
+			return v
+		}
+	}
+	return nil
 }
 
 // Disk is a disk at a recovery point.
@@ -38,13 +55,14 @@ func NewPoint(conn grpc.ClientConnInterface, info *rpc.PointInfo, machine string
 			return p, err
 		}
 	}
+	p.Domain, p.volumes = p.Definition.Domain, info.GetVolumes()
 	for _, v := range info.GetVolumes() {
 		name := strings.TrimPrefix(v.GetName(), api.MachineVolume(machine, ""))
 		// The volume of a disk that was removed from the machine stays in later points.
-		attached := len(p.Definition.Disks) == 0 || name == vm.NVRAMDisk ||
+		attached := len(p.Definition.Disks) == 0 || name == vm.NVRAMDisk && (p.Domain == "" || p.Definition.UEFIVariables != "") ||
 			slices.ContainsFunc(p.Definition.Disks, func(d api.MachineDisk) bool { return d.Volume == v.GetName() })
 		switch {
-		case ident.IsIncoming(v.GetName()) || !attached:
+		case ident.IsIncoming(v.GetName()) || !attached || name == platform.CodeName || name == platform.TPMName:
 		case v.GetPartial():
 			return p, api.Advise(fmt.Errorf("%w: the first copy of disk %s was not complete at point %d", api.ErrConflict, name, p.ID.GetEnd()), "choose a later point")
 		default:
@@ -62,4 +80,6 @@ type Target struct {
 	Directory string   `json:"directory,omitempty"` // for new images; by default that of the first disk, or else libvirt's pool "default"
 	Exclude   []string `json:"exclude,omitempty"`   // the disks that are left as they are
 	CopyOf    string   `json:"copy_of,omitempty"`   // UUID of the original, if the domain is a copy beside it
+
+	Confirmed string `json:"confirmed,omitempty"` // the Plan.Confirmation that an administrator has accepted
 }

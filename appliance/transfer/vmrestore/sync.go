@@ -67,6 +67,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if j.Running || !j.Guarded && opt.Stamp != "" && opt.Stamp != j.Stamp {
 		return Result{}, j.changedError()
 	}
+	if err := j.checkConfirmed(); err != nil {
+		return Result{}, err
+	}
 	var changing []*disk
 	for _, d := range j.disks {
 		near, closeNear := j.nearOf(ctx, d)
@@ -81,8 +84,14 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if err := j.check(ctx, changing, opt); err != nil {
 		return Result{}, err
 	}
+	if err := j.preparePlatform(opt); err != nil {
+		return Result{}, err
+	}
 	if err := j.guard(ctx); err != nil {
 		return Result{}, err
+	}
+	if err := j.writeTPM(); err != nil {
+		return Result{}, fmt.Errorf("restoring the TPM: %w", err)
 	}
 	for _, d := range changing {
 		if err := d.write(ctx, opt.Progress); err != nil {

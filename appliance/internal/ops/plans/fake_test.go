@@ -309,6 +309,8 @@ func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequ
 	return list, s.failoverErr
 }
 
+func (s *fakeSite) ReadPart(*rpc.PointInfo, string) ([]byte, error) { return nil, api.ErrInvalid }
+
 func (s *fakeSite) At(context.Context, *rpc.PointInfo) (api.Machine, error) {
 	return api.Machine{}, nil
 }

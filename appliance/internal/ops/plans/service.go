@@ -30,6 +30,7 @@ type Failovers interface {
 // Machines returns the definition of a group's machine at a point.
 type Machines interface {
 	At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
+	ReadPart(p *rpc.PointInfo, volume string) ([]byte, error)
 }
 
 // hypervisorChecker is the part of planrun.Engine that only looks at the hypervisors.

@@ -43,6 +43,7 @@ func (w *worker) prepare(ctx context.Context, run api.Run, m api.RunMachine) (p 
 		return p, err
 	}
 	p.Definition, p.Disks = machine.Definition, map[string]hostconfig.Disk{}
+	p.Read, p.Origin = w.partReader(info), m.GroupID+"@"+m.Point.Digest
 	for _, note := range machine.Notes[:min(len(machine.Notes), notesMax)] {
 		p.Warnings = append(p.Warnings, clip(note))
 	}
@@ -141,7 +142,7 @@ func (w *worker) failoverDisks(ctx context.Context, m api.RunMachine, p *planrun
 	p.Disks = hostconfig.DestinationDisks(f.Destination())
 	p.Definition.Disks = slices.DeleteFunc(slices.Clone(p.Definition.Disks), func(d api.MachineDisk) bool { return slices.Contains(f.Lacking, d.Volume) })
 	if slices.Contains(f.Lacking, p.Definition.UEFIVariables) {
-		p.Definition.UEFIVariables = ""
+		p.Definition.UEFIVariables, p.Definition.UEFICode = "", api.MachineUEFICode{}
 	}
 	if len(f.Lacking) > 0 {
 		p.Warnings = append(p.Warnings, clip("It has no disk for "+strings.Join(f.Lacking, ", ")+"."))

@@ -51,6 +51,13 @@ func (o *domainOptions) find(c *cobra.Command, d *client.Client, args []string) 
 	var notes []string
 	to.definition, notes = machinedef.Fit(machine.Definition, volumesOf(m, to.disks))
 	to.notes = append(machine.Notes, notes...)
+	if to.definition.UEFICode.Volume != "" {
+		to.notes = append(to.notes, "only a recovery plan installs the machine's own firmware, so "+machinedef.UseHostFirmware(&to.definition))
+	}
+	if to.definition.TPM.Model != "" {
+		to.definition.TPM = api.MachineTPM{}
+		to.notes = append(to.notes, "only a recovery plan installs the machine's TPM, so an encrypted disk may ask for its recovery key")
+	}
 	for _, disk := range to.definition.Disks {
 		if disk.BlockSize == 0 { // a guest that gets another size than its volume had finds no partitions
 			to.notes = append(to.notes, fmt.Sprintf("the block size of volume %q is unknown, so its disk gets 512 bytes", disk.Volume))

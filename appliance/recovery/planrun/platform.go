@@ -1,0 +1,99 @@
+package planrun
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/appliance/machine/platform"
+	"github.com/weirstor/weir/appliance/recovery/hypervisor"
+)
+
+// defineAndCreate defines a machine that is off with its own firmware and TPM, and leaves it paused. If the hypervisor cannot use one of
+// them, the machine starts without it, because a recovery key still unlocks its disks.
+func (m *machine) defineAndCreate(ctx context.Context, hardware hostconfig.Machine) (err error) {
+	def := &hardware.Definition
+	if def.UEFICode.Volume != "" {
+		if hardware.Loader, err = m.installCode(ctx, def.UEFICode.Volume); err != nil && ctx.Err() == nil {
+			m.warn("Its own firmware could not be installed, so %s: %s.", machinedef.UseHostFirmware(def), printable(err.Error(), maxErrorText))
+		}
+	}
+	hardware.KeepTPM = m.kind != api.RunDrill
+	err = m.domain.Define(ctx, hardware)
+	if err == nil && def.TPM.Model != "" {
+		err = m.seedTPM(ctx, def.TPM)
+	}
+	if err == nil {
+		err = m.domain.Create(ctx)
+	}
+	// libvirt has no error code for a missing swtpm, or for a state that it cannot load.
+	if err == nil || ctx.Err() != nil || def.TPM.Model == "" || !strings.Contains(strings.ToLower(err.Error()), "tpm") {
+		return err
+	}
+	// Only a domain that has a TPM takes its state with it.
+	if def.TPM = (api.MachineTPM{}); m.kind == api.RunDrill {
+		if err := m.domain.Remove(ctx); err != nil {
+			return err
+		}
+	}
+	if err := m.domain.Define(ctx, hardware); err != nil {
+		return err
+	}
+	if err := m.domain.Create(ctx); err != nil {
+		return err
+	}
+	m.warn("It has no TPM, so an encrypted disk may ask for its recovery key: %s.", printable(err.Error(), maxErrorText))
+	return nil
+}
+
+func (m *machine) installCode(ctx context.Context, volume string) (path string, _ error) {
+	code, unreadable := m.prepared.Read(ctx, volume)
+	files, err := m.host.Files(ctx)
+	if err = cmp.Or(unreadable, err); err == nil {
+		err = files.InstallCode(code)
+	}
+	if err != nil {
+		return "", err
+	}
+	return files.CodePath(code), nil
+}
+
+func (m *machine) seedTPM(ctx context.Context, want api.MachineTPM) error {
+	var load func() ([]byte, error)
+	if want.Volume != "" {
+		load = func() ([]byte, error) { return m.prepared.Read(ctx, want.Volume) }
+	}
+	tpm, err := m.domain.TPM(ctx, want.Version)
+	if err != nil {
+		return err
+	}
+	if err := tpm.Seed(m.prepared.Origin, load); err != nil {
+		return fmt.Errorf("writing the state of the TPM: %w", err)
+	}
+	return nil
+}
+
+// checkPlatform warns if a machine would start without its own firmware or TPM.
+func (c *readinessCheck) checkPlatform(ctx context.Context, h *host, offer hypervisor.Host, group string, d api.MachineDefinition) {
+	usable := func(what string, dir func(platform.Host) string) bool {
+		files, err := h.Files(ctx)
+		if err == nil {
+			err = platform.CheckWritable(dir(files))
+		}
+		if err != nil {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("%s would start without its own %s, because %v. Run on this host: weir setup standby", group, what, err))
+		}
+		return err == nil
+	}
+	if ownCode := d.UEFICode.Volume != "" && usable("firmware", platform.Host.CodeDir); !ownCode && d.Firmware != "" && !slices.Contains(offer.Firmware, d.Firmware) {
+		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
+	}
+	if d.TPM.Model != "" && usable("TPM", platform.Host.TPMDir) && !offer.TPM {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%s would start without its TPM, which hypervisor %s cannot emulate. Install swtpm and swtpm-tools there.", group, h.name))
+	}
+}
