@@ -235,6 +235,7 @@ func (s *System) start(ctx context.Context, l restartState) error {
 		if err := s.vms.Start(); err != nil {
 			return err
 		}
+		s.proc.Closers.Run("space for local copies", s.protections.WatchSpace)
 		s.restores.Start()
 		s.scrubber.Start()
 		s.proc.Closers.Run("snapshot schedules", s.scheduler.Run)

@@ -19,6 +19,11 @@ import (
 // Create durably creates an empty group in dir, and creates dir if necessary. It returns ErrExists if dir holds a group, and
 // ErrInUse if another process has it open.
 func Create(dir string, opt Options) (*Group, error) {
+	return CreateWithID(dir, opt, ident.GroupID{UUID: ident.NewUUID()})
+}
+
+// CreateWithID is like Create for a group that replaces one of which the provider has no point.
+func CreateWithID(dir string, opt Options, id ident.GroupID) (*Group, error) {
 	opt = opt.withDefaults()
 	if opt.SegmentBytes < 16*wal.PageBytes || opt.SegmentBytes%wal.PageBytes != 0 {
 		return nil, fmt.Errorf("segments of %d bytes, a multiple of %d from %d on wanted: %w", opt.SegmentBytes,
@@ -32,7 +37,7 @@ func Create(dir string, opt Options) (*Group, error) {
 		return nil, err
 	}
 	g := newGroup(f, opt)
-	if err := g.create(); err != nil {
+	if err := g.create(id); err != nil {
 		f.unlock()
 		return nil, err
 	}
@@ -48,7 +53,7 @@ func newGroup(f *groupDir, opt Options) *Group {
 // create initializes the directory. It first removes the log segments of an earlier Create that crashed. Such an attempt had no
 // volumes, so if volume files exist, the checkpoint of a real group was lost. Those files and the log are then the only copy of
 // the data, and create fails without touching them.
-func (g *Group) create() error {
+func (g *Group) create(id ident.GroupID) error {
 	f := g.dir
 	names, err := f.listIfNotGroup()
 	if err != nil {
@@ -60,7 +65,7 @@ func (g *Group) create() error {
 	if err := f.remove(names, isSegment); err != nil {
 		return err
 	}
-	state := checkpoint.State{Group: ident.GroupID{UUID: ident.NewUUID()}, Timeline: ident.Timeline{UUID: ident.NewUUID()},
+	state := checkpoint.State{Group: id, Timeline: ident.Timeline{UUID: ident.NewUUID()},
 		SegmentBytes: g.opt.SegmentBytes}
 	if g.log, state.Start, err = wal.Create(g.logOptions(&state)); err != nil {
 		return err

@@ -151,6 +151,9 @@ func (r *Restoring) StoreLeaves(volume int, off int64, leaves []leaf.Leaf) error
 	return r.storeLeaves(volume, off, leaves)
 }
 
+// SetLocalCopy sets the mode of the new group. It must follow the last StoreLeaves, and mode must not be FullCopy.
+func (r *Restoring) SetLocalCopy(mode LocalCopy) { r.localCopy = mode }
+
 // MarkLost stands in for WriteAt for the block at off, which has the leaf want but cannot be fetched. The block gets poison and keeps
 // its leaf. It is therefore damaged like any other: reads fail, and it is repaired if a good copy becomes reachable.
 func (r *Restoring) MarkLost(volume int, off int64, want leaf.Leaf) error {

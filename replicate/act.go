@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -91,17 +92,24 @@ func (s *Shipper) finishAct() error {
 
 // replace starts overwriting the session's head. The next epoch becomes a point on a new timeline and includes all writes
 // so far. The old head is kept as a snapshot.
-func (s *Shipper) replace(ctx context.Context, session Session) error {
-	if err := CheckNotShrunk(s.opt.Group, session.Volumes); err != nil {
+func (s *Shipper) replace(ctx context.Context, head Head) error {
+	if err := CheckNotShrunk(s.opt.Group, head.Volumes); err != nil {
 		return err
 	}
-	if !session.Head.IsZero() {
-		name := fmt.Sprintf("replaced-%s-%d", session.Head.Timeline.String()[:8], session.Head.End)
-		if err := s.opt.Content.Retain(ctx, session.Head, name); err != nil {
+	if !head.Point.IsZero() {
+		name := fmt.Sprintf("replaced-%s-%d", head.Point.Timeline.String()[:8], head.Point.End)
+		if err := s.opt.Content.Retain(ctx, head.Point, name); err != nil {
+			return err
+		}
+	} else if s.opt.OnEmpty != nil && s.overwriting == nil {
+		if err := s.opt.OnEmpty(); err != nil {
 			return err
 		}
 	}
-	s.overwriting = &overwrittenHead{head: session.Head, volumes: session.Volumes}
+	if s.mustRebase() {
+		return s.opt.Rebase(ctx, head)
+	}
+	s.overwriting = &overwrittenHead{head: head.Point, volumes: head.Volumes}
 	if s.current != nil { // left from an earlier session, and not committed
 		s.current.commit, s.current.inline, s.current.sent = nil, nil, false
 		return nil
@@ -112,9 +120,9 @@ func (s *Shipper) replace(ctx context.Context, session Session) error {
 	}
 	// While a round is open, the epoch of the next sealed round replaces the head.
 	if _, err := group.Seal(ctx, "overwrite"); err != nil && !errors.Is(err, intercept.ErrRoundOpen) {
-		return fmt.Errorf("sealing the epoch that replaces %s: %w", session.Head, err)
+		return fmt.Errorf("sealing the epoch that replaces %s: %w", head.Point, err)
 	}
-	s.opt.Logger.Warn("this gateway's content replaces the cluster's head", "group", s.opt.GroupName, "head", session.Head)
+	s.opt.Logger.Warn("this gateway's content replaces the cluster's head", "group", s.opt.GroupName, "head", head.Point)
 	return nil
 }
 
@@ -127,8 +135,9 @@ func (s *Shipper) packOverwrite(ctx context.Context, term uint64) error {
 		was[v.Volume], states[v.Volume] = v, v.State
 	}
 	volumes := append([]intercept.EpochVolume(nil), e.Volumes()...)
+	recoverable := slices.ContainsFunc(s.overwriting.volumes, func(v chain.VolumeState) bool { return !v.Partial })
 	for i := range volumes {
-		if volumes[i].Partial && !ident.IsIncoming(volumes[i].Name) {
+		if recoverable && volumes[i].Partial && !ident.IsIncoming(volumes[i].Name) {
 			return fmt.Errorf("%w for volume %s; restore the group, which keeps this gateway's content as a branch", errOverwritePartial, volumes[i].Name)
 		}
 	}

@@ -52,13 +52,28 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 		if !back && (s.act != Overwrite || !errors.Is(err, rpc.ErrHistory) && !errors.Is(err, ErrStateMismatch)) {
 			return 0, err
 		}
+		head, err := s.headOf(ctx, session)
+		if err != nil {
+			return 0, err
+		}
 		if back && s.overwriting == nil {
-			s.clusterRolledBack(session.Head, ledger.Committed)
+			s.clusterRolledBack(head, ledger.Committed)
 			s.drop() // the current epoch builds on a point that the cluster has lost
 		}
-		return session.Term, s.replace(ctx, session)
+		return session.Term, s.replace(ctx, head)
 	}
+	s.mu.Lock()
+	s.mu.status.Remaining = nil
+	s.mu.Unlock()
 	return session.Term, s.finishAct()
+}
+
+// headOf describes the head of a session, with its time if the provider reports that.
+func (s *Shipper) headOf(ctx context.Context, session Session) (head Head, err error) {
+	if p, ok := s.opt.Provider.(headReader); ok && !session.Head.IsZero() {
+		head, err = p.Head(ctx, s.opt.Group.ID())
+	}
+	return Head{Point: session.Head, Time: head.Time, Volumes: session.Volumes}, err
 }
 
 // rolledBack reports whether a cluster that granted the session was rolled back to an earlier state. That is the case if
@@ -70,10 +85,14 @@ func rolledBack(session Session, committed ident.Point, term uint64) bool {
 
 // clusterRolledBack records, logs and reports a rollback of the cluster. Hosts continue to write, and the data that the
 // cluster lacks is sent again.
-func (s *Shipper) clusterRolledBack(head, committed ident.Point) {
+func (s *Shipper) clusterRolledBack(remaining Head, committed ident.Point) {
 	s.mu.Lock()
-	s.mu.status.WentBack = &Rollback{At: time.Now(), Head: head, Committed: committed}
+	head, reported := remaining.Point, s.mu.status.Remaining != nil
+	s.mu.status.WentBack, s.mu.status.Remaining = &Rollback{At: time.Now(), Head: head, Committed: committed}, &remaining
 	s.mu.Unlock()
+	if reported {
+		return
+	}
 	s.opt.Logger.Error("the cluster was rolled back to an earlier state; the missing data is being sent again", "group", s.opt.GroupName, "head", head, "committed", committed)
 	if s.opt.OnWentBack != nil {
 		s.opt.OnWentBack(head, committed)

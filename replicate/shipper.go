@@ -51,6 +51,13 @@ type Options struct {
 	// ConfirmFence may replace the error that has ended a session, before the error fences the group. It may be nil.
 	ConfirmFence func(ctx context.Context, gatewayName string, err error) error
 
+	// OnEmpty is called before the group is sent again to a provider that has lost all of its points. It may be nil.
+	OnEmpty func() error
+
+	// Rebase has a group without a local copy replaced by the result of CreateRebased, and returns only if that fails or ctx ends. If it is
+	// nil, such a group overwrites the head like any other.
+	Rebase func(ctx context.Context, head Head) error
+
 	// BeforeCommit is called before each attempt to commit the point with the given end, after all earlier points are committed.
 	// It may be nil.
 	BeforeCommit func(ctx context.Context, term uint64, end ident.Seq)
@@ -349,7 +356,7 @@ func (s *Shipper) session(opening, ctx context.Context) error {
 		if err == nil {
 			err = s.commit(ctx, term)
 		}
-		if errors.Is(err, errNeedsRound) {
+		if errors.Is(err, errNeedsRound) && (s.overwriting == nil || !s.mustRebase()) { // otherwise the next session rebases the group
 			err = s.awaitRound(ctx, term, err)
 		}
 		if err != nil {

@@ -33,7 +33,8 @@ type Status struct {
 	Commits    uint64          `json:"commits"`     // by this process
 	PackBytes  uint64          `json:"pack_bytes"`  // of these commits
 
-	WentBack *Rollback `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
+	WentBack  *Rollback `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
+	Remaining *Head     `json:"-"`                   // the cluster's head from a rollback until the next commit; otherwise nil
 
 	// Volumes holds each volume's statistics by class, summed over the commits of this process.
 	Volumes map[ident.VolumeID]codec.ClassCounts `json:"volumes"`
@@ -69,7 +70,7 @@ func (s *Status) add(c *chain.Commit, number uint64) {
 	s.Head, s.HeadNumber = c.Point(), number
 	s.HeadSealed = time.Unix(0, c.Time)
 	s.Commits++
-	s.Refused, s.Damage = nil, nil
+	s.Refused, s.Damage, s.Remaining = nil, nil, nil
 	s.PackBytes += uint64(c.PackBytes())
 	for _, v := range c.Volumes {
 		sum := s.Volumes[v.Volume]

@@ -136,7 +136,7 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kin
 // eraseLocked removes the files of a closed group whose deletion is recorded.
 func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not recreate the record
-	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringDir(), entry.Home.MigrationDir()}
+	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringDir(), entry.Home.RebasedDir(), entry.Home.MigrationDir()}
 	var err error
 	if aside := entry.Record.Get().Deleted.Aside; aside == "" {
 		gone = slices.Insert(gone, 0, entry.Home.Dir())

@@ -83,6 +83,7 @@ func (gw *Gateway) Start(ctx context.Context) error {
 	gw.cluster.OnPoll(func() { gw.each((*group.Group).EndDecisionIfPurged) })
 	gw.proc.Closers.Every("limits of the link", group.LimitTick, func(context.Context) { gw.each((*group.Group).ApplyLimitSchedule) })
 	gw.proc.Closers.Every("sending of access rules", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.AccessSender.Sync(ctx) }) })
+	gw.proc.Closers.Every("settings at the provider", cluster.PollInterval, func(ctx context.Context) { gw.each(func(g *group.Group) { g.KeepProviderSettings(ctx) }) })
 	gw.proc.Closers.Every("finishing of moves", cluster.PollInterval, move.New(gw.groups).FinishAll)
 	gw.proc.Closers.Every("detaching the disks of deleted volumes", cluster.PollInterval, gw.groups.SweepOrphanedDisks)
 	if err := gw.shared.ForgetUnconfigured(); err != nil {
@@ -103,6 +104,9 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 	groups, errs := make([]*group.Group, len(entries)), make([]error, len(entries))
 	daemon.InParallel(len(entries), func(i int) {
 		entry := entries[i]
+		if errs[i] = entry.Home.FinishRebase(protection.CarryOver); errs[i] != nil {
+			return
+		}
 		lost, err := restore.RestoreIfDecided(ctx, entry.Home, entry.Report)
 		if err == nil {
 			groups[i], err = group.Recover(entry.Home, entry.Current().Opened)

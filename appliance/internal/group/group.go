@@ -173,6 +173,9 @@ func (g *Group) Stop(why string) error {
 // startShipper runs the shipper in the background. If the shipper ends by itself, the role keeps running: hosts can still read, and
 // a fenced or broken group refuses writes.
 func (g *Group) startShipper() error {
+	if err := g.leaveLostCluster(); err != nil {
+		return err
+	}
 	client, hangUp, err := g.Cluster.Dial(&g.Home.Traffic)
 	if err != nil {
 		return err
@@ -193,6 +196,7 @@ func (g *Group) startShipper() error {
 		},
 		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
 		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack, OnResync: g.resynced, BeforeCommit: g.sendMachine,
+		OnEmpty: g.noteProviderEmpty, Rebase: g.rebase,
 		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
 		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Delivered,
 		Logger: g.Proc.Log.With("room", "replicate", "group", g.Name),

@@ -72,7 +72,7 @@ func (s *groupStatus) health() api.Health {
 	if h := s.group.stuckHealth(); h.State != api.HealthOK {
 		return h
 	}
-	if h := wentBackHealth(st); h.State != api.HealthOK {
+	if h := wentBackHealth(st); h.State != api.HealthOK && (st.Remaining != nil || s.group.Protector() == nil) { // an idle machine seals no later point
 		return h
 	}
 	if s.group.Path.SyncStatus().Degraded {
@@ -169,13 +169,11 @@ func (g *Group) recordTerm(term uint64) error {
 	})
 }
 
-func (g *Group) clusterWentBack(head, committed ident.Point) {
-	g.Event("error", "group.cluster_went_back", fmt.Sprintf("the provider cluster was rolled back to an earlier state: of group %s it has %s, "+
-		"and had committed %s. Hosts are not affected, and the missing data is sent again. Snapshots from that period are lost", g.Name, head, committed))
-}
-
 // wentBackHealth reports a cluster that was restored to an earlier state, until it has committed a point that was sealed after that.
 func wentBackHealth(st replicate.Status) api.Health {
+	if st.Remaining != nil && st.Remaining.Point.IsZero() {
+		return api.Health{State: api.HealthDegraded, Rule: api.RuleUnprotected, Reason: "the provider was replaced or rolled back, and has no recovery point until all data is sent again"}
+	}
 	if w := st.WentBack; w != nil && !st.HeadSealed.After(w.At) {
 		return api.Health{State: api.HealthDegraded,
 			Reason: fmt.Sprintf("the provider cluster was rolled back to %s; the missing data is being sent again, and snapshots from that period are lost", w.Head),

@@ -61,6 +61,7 @@ type Record struct {
 	Branches   []Branch          `json:"branches,omitempty"`
 	Owed       []string          `json:"owed,omitempty"` // hooks that must still run to resume the applications
 	Deleted    *Deletion         `json:"deleted,omitempty"`
+	Rebase     *Rebase           `json:"rebase,omitempty"`
 
 	Sync      *SyncMode      `json:"sync,omitempty"`
 	Throttle  bool           `json:"throttle,omitempty"`  // hosts are slowed down while the group lags
@@ -68,6 +69,9 @@ type Record struct {
 	Objective *time.Duration `json:"objective,omitempty"` // recovery point objective in ns; nil for the configured one
 	Weight    int            `json:"weight,omitempty"`    // 0 for the configured one
 	Standby   standbyPolicy  `json:"standby,omitzero"`
+	AutoCopy  bool           `json:"auto_copy,omitempty"` // the gateway may give up the local copy of the group's VM
+
+	AtProvider providerSettings `json:"at_provider,omitzero"`
 
 	decisions int // the number of calls to Decide in this process
 }

@@ -100,7 +100,7 @@ func (g *Group) facts(out api.Group) judge.Facts {
 	for _, v := range g.Path.Volumes() {
 		_, partial := v.FirstSync()
 		exempt := slices.Contains(policy.Exempt, v.ID().UUID)
-		f.Volumes = append(f.Volumes, judge.Volume{Name: v.Name(), ID: v.ID().String(), Partial: partial || g.inFirstCopy(), Exempt: exempt,
+		f.Volumes = append(f.Volumes, judge.Volume{Name: v.Name(), ID: v.ID().String(), Partial: partial || g.inFirstCopy() || g.lostAllPoints(), Exempt: exempt,
 			DiskPending: g.ConfiguredDisks.Pending(v.Name())})
 		if exempt {
 			out.Standby.Except = append(out.Standby.Except, v.Name())

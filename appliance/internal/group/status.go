@@ -80,6 +80,10 @@ func (s *groupStatus) describeReplication() api.Group {
 		out.Replication, out.Error, out.CutOff = replicationWord(replicate.Stopped), h.Reason, !out.Moved
 	}
 	out.Committed.Time = st.HeadSealed
+	if head := st.Remaining; head != nil {
+		out.Committed = describe.Point(head.Point)
+		out.Committed.Time = head.Time
+	}
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.group.Home.Traffic.Sent.Load(), s.group.Home.Traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
 	totals := s.group.Shipper.Stages().Totals

@@ -35,7 +35,7 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 	var told time.Time
 	last, began := -1, time.Now()
 	for {
-		if p := g.Path.Ledger().Committed; p.End >= end {
+		if p := g.Path.Ledger().Committed; p.End >= end && g.RemainingHead() == nil {
 			return p, nil
 		}
 		if err := g.CheckCommitting(); err != nil {

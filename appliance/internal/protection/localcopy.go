@@ -76,11 +76,7 @@ func (m *machine) setLocalCopyLocked(in api.ProtectionStart) error {
 		defer end()
 		return m.switchLocked(intercept.HashesOnly, "the gateway keeps only the hashes of machine "+m.name)
 	case in.LocalCopy == api.LocalCopyFull && !kept:
-		var data int64
-		for _, v := range m.path.Volumes() {
-			data += dataBytes(v)
-		}
-		if err := m.sys.Space().Check("the copy of machine "+m.name, data); err != nil {
+		if err := m.sys.Space().Check("the copy of machine "+m.name, m.dataBytes()); err != nil {
 			return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "the machine stays protected without a local copy")
 		}
 		if err := m.change(func(r *record) { r.forget("", "the local copy is being filled") }); err != nil {
@@ -98,6 +94,13 @@ func (m *machine) switchLocked(mode intercept.LocalCopy, event string) error {
 	}
 	m.sys.Event("info", "machine.local_copy", event)
 	return nil
+}
+
+func (m *machine) dataBytes() (n int64) {
+	for _, v := range m.path.Volumes() {
+		n += dataBytes(v)
+	}
+	return n
 }
 
 // dataBytes estimates the bytes of v that are not in blocks of zeroes.

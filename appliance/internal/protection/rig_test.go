@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/intercept/vfs/vfstest"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/blocksync/pointtest"
 )
@@ -55,6 +56,7 @@ func (s *fakeSystem) CheckReplicating() error                   { return s.resul
 func (s *fakeSystem) CheckFirstSync(...*intercept.Volume) error { return s.result("CheckFirstSync") }
 func (s *fakeSystem) HasDiverged() bool                         { return s.Promoted() }
 func (s *fakeSystem) Promoted() bool                            { return s.result("Promoted") != nil }
+func (s *fakeSystem) RemainingHead() *replicate.Head            { return nil }
 func (s *fakeSystem) HeadSealed() time.Time                     { return time.Time{} }
 func (s *fakeSystem) StandbyDisks() ([]api.Disk, bool)          { return nil, true }
 func (s *fakeSystem) BeginChange() func()                       { return func() {} }

@@ -133,6 +133,7 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	if err := cmp.Or(s.groups.Up(), checkStart(name, in)); err != nil {
 		return api.Protection{}, err
 	}
+	requested := in.LocalCopy
 	in, err := s.chooseLocalCopy(name, in)
 	if err != nil {
 		return api.Protection{}, err
@@ -150,6 +151,9 @@ func (s *Service) StartProtection(ctx context.Context, name string, in api.Prote
 	g, err := entry.Serving()
 	if err == nil {
 		err = of(g).start(ctx, s.groups, in)
+	}
+	if err == nil {
+		err = recordAutoCopy(g, requested)
 	}
 	if err != nil {
 		return api.Protection{}, err

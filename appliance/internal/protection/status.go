@@ -23,6 +23,9 @@ func (m *machine) Describe(out *api.Group) {
 
 // committedMoment returns the moment of the newest committed round, or false if there is none.
 func (m *machine) committedMoment(r *record) (time.Time, bool) {
+	if head := m.sys.RemainingHead(); head != nil {
+		return head.Time, head.Complete()
+	}
 	committed := m.path.Ledger().Committed
 	if r.First == 0 || committed.End < r.First {
 		return time.Time{}, false
@@ -78,7 +81,15 @@ func (m *machine) ExplainLag(l *api.Lag) {
 
 // waitsForProvider reports whether a sealed round is not committed yet.
 func (m *machine) waitsForProvider(r *record) bool {
-	return r.Last != nil && ident.Seq(r.Last.End) > m.path.Ledger().Committed.End
+	return r.Last != nil && (ident.Seq(r.Last.End) > m.path.Ledger().Committed.End || m.sys.RemainingHead() != nil)
+}
+
+// newestPoint returns the provider's newest point, and its time if that is known.
+func (m *machine) newestPoint() (ident.Point, time.Time) {
+	if head := m.sys.RemainingHead(); head != nil {
+		return head.Point, head.Time
+	}
+	return m.path.Ledger().Committed, m.sys.HeadSealed()
 }
 
 // describe returns the machine's status. It makes no network call.
@@ -94,12 +105,13 @@ func (m *machine) describeSource() api.Protection {
 	out := describeRecord(m.name, r)
 	out.LocalCopy = localCopyNames[m.path.LocalCopy()]
 	moment, committed := m.committedMoment(r)
+	point, pointTime := m.newestPoint()
 	if committed {
-		out.Point = new(describe.Point(m.path.Ledger().Committed))
+		out.Point = new(describe.Point(point))
 		out.Point.Time, out.PointAge = moment, max(now.Sub(moment).Seconds(), 0)
 		out.Overdue = m.PointAge(now) > m.sys.LagLimit()
 	}
-	ended, waits, pointTime := m.ended(r), m.waitsForProvider(r), m.sys.HeadSealed()
+	ended, waits := m.ended(r), m.waitsForProvider(r)
 	staging := m.path.Staging()
 	out.Leftovers = ended != "" && !r.Removed && r.Identity != ""
 

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -71,6 +72,7 @@ type provider interface {
 	Promoted() bool
 	// HeadSealed returns the time of the newest committed point, or zero if it is unknown.
 	HeadSealed() time.Time
+	RemainingHead() *replicate.Head
 	// CommittedVolume returns v as the newest committed point has it, or errNeverSealed.
 	CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error)
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.

@@ -123,6 +123,9 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 		r.Owner = old.Owner
 	}
 	start := startOf(in)
+	if before.LocalCopy != "" { // auto is the default only for a new protection
+		start.LocalCopy = in.LocalCopy
+	}
 	start.Source = "QEMU at " + config.QMP
 	if config.Libvirt != "" {
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
