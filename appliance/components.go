@@ -5,6 +5,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/adminport"
 	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/clustersettings"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/frontend"
 	"github.com/weirstor/weir/appliance/internal/gate"
@@ -122,6 +123,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)
 	s.overview.Failbacks, s.overview.Places = s.failbacks.Unfinished, s.writtenPlaces
+	s.clusterSettings = &clustersettings.Mirror{Proc: p, Cluster: c, Plans: s.plans, Policies: s.policies}
+	s.overview.BeforeBackup = s.clusterSettings.Sync
 	s.pair = pairing.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.overview.UnprotectedVMs, s.overview.ClusterFacts = s.vms.Unprotected, s.machines.ClusterFacts

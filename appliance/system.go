@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/adminport"
 	"github.com/weirstor/weir/appliance/internal/clones"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/clustersettings"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/daemon/wallclock"
 	"github.com/weirstor/weir/appliance/internal/frontend"
@@ -59,6 +60,8 @@ type System struct {
 	groups      *group.Set
 	selfReport  *group.SelfReport
 	shared      *group.Shared
+
+	clusterSettings *clustersettings.Mirror
 
 	// The services of the admin API. They exist in every role, also before the start; one that does not apply to the role refuses its calls.
 	overview        *monitor.Overview
@@ -292,6 +295,7 @@ func (s *System) open(l restartState) error {
 	s.machines.Start()
 	s.failovers.Watch()
 	s.plans.Start()
+	s.proc.Closers.Every("copy of the cluster's settings", cluster.PollInterval, s.clusterSettings.Sync)
 	run, err := s.adminPort.Announce()
 	if err != nil {
 		return err

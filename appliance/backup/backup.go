@@ -32,6 +32,12 @@ const (
 // parts lists the files and directory trees in a data directory that hold configuration.
 var parts = []string{"gateway.json", "gateway.json.backup", "group-records", "vms.json", "vms.json.backup", "access", "admin", certsPart, "hooks", "nbd-tls", "web"}
 
+// A node keeps a copy of its cluster's settings in ClusterFile. Load stores it as RestoredClusterFile, which the node applies once.
+const (
+	ClusterFile         = "admin/cluster.json"
+	RestoredClusterFile = "admin/cluster.restored.json"
+)
+
 // content is the manifest, which is the first file of a backup.
 type content struct {
 	Version int       `json:"version"`
@@ -130,6 +136,9 @@ func Load(r io.Reader, dir string) ([]string, error) {
 	}
 	var names []string
 	for _, f := range c.Files {
+		if f.Name == ClusterFile {
+			f.Name = RestoredClusterFile
+		}
 		if err := put(dir, f); err != nil {
 			return names, fmt.Errorf("restoring %s: %w", f.Name, err)
 		}

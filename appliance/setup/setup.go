@@ -3,7 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -43,6 +42,11 @@ type Options struct {
 	Address string // HOST or HOST:PORT at which source hosts reach the node
 	Standby string // directory for standby disks
 
+	ReplaceStandby bool // the standby host that the gateway has joined is lost
+
+	// ActAsOwner makes the process the owner of a path until back is called.
+	ActAsOwner func(path string) (back func())
+
 	// InitCluster and Join store certificates in dir, as the owner of its nearest existing parent.
 	InitCluster func(dir, name string) error
 	Join        func(ctx context.Context, dir, token, name string, via []string) error
@@ -64,7 +68,7 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 		return nil, api.Advise(fmt.Errorf("%w: this computer runs a provider node, so it cannot be a source host", api.ErrConflict),
 			"%s", api.Step("to complete or repair its set-up", "weir setup standby"))
 	}
-	if err := checkToken(token, p.gateway); err != nil {
+	if err := p.checkToken(token); err != nil {
 		return nil, err
 	}
 	var via []string
@@ -73,7 +77,11 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 		p.gateway.set("providers", list(via...))
 	}
 	if p.gateway.identity == nil { // first, so that a refused token leaves nothing to undo
-		p.add(func(ctx context.Context) error { return o.Join(ctx, p.gateway.certs(), token, p.Name, via) }, "Join the cluster as gateway %s.", p.Name)
+		p.add(func(ctx context.Context) error { return p.join(ctx, token, via) }, "Join the cluster as gateway %s.", p.Name)
+	} else if o.ReplaceStandby {
+		if err := p.replaceStandby(ctx, token, via); err != nil {
+			return nil, err
+		}
 	}
 	p.libvirtAccess()
 	if err := p.configureGateway(); err != nil {
@@ -85,28 +93,29 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 	return p.changes, nil
 }
 
-func checkToken(token string, gateway *settings) error {
-	again := api.Step("to get the line for a source host, run on the standby host", "weir setup standby")
+var tokenAdvice = api.Step("to get the line for a source host, run on the standby host", "weir setup standby")
+
+func (p *planner) checkToken(token string) error {
+	gateway := p.gateway
 	if token == "" && gateway.identity != nil {
 		return nil
 	}
 	t, err := enroll.Parse(token)
 	switch {
 	case token == "":
-		return api.Advise(fmt.Errorf("%w: this computer has not joined a cluster, so it needs a token", api.ErrInvalid), "%s", again)
+		return api.Advise(fmt.Errorf("%w: this computer has not joined a cluster, so it needs a token", api.ErrInvalid), "%s", tokenAdvice)
 	case err != nil:
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s", again)
+		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s", tokenAdvice)
 	case t.Role != string(certs.Gateway):
-		return api.Advise(fmt.Errorf("%w: the token is for the role %s, and not for a gateway", api.ErrInvalid, t.Role), "%s", again)
-	case gateway.identity != nil && sha256.Sum256(gateway.identity.Authority()) != t.Fingerprint:
-		return otherCluster(gateway)
+		return api.Advise(fmt.Errorf("%w: the token is for the role %s, and not for a gateway", api.ErrInvalid, t.Role), "%s", tokenAdvice)
+	case gateway.identity != nil && !gateway.belongsTo(t) && !p.ReplaceStandby:
+		return api.Advise(otherCluster(gateway), "if its standby host is lost, repeat the command with --replace-standby, which keeps the protections and settings")
 	}
 	return nil
 }
 
 func otherCluster(gateway *settings) error {
-	return api.Advise(fmt.Errorf("%w: the gateway of this computer belongs to another cluster, %s; nothing was changed", api.ErrConflict, gateway.identity.Identity.Cluster),
-		"if that cluster and the gateway's data are no longer needed, stop the service, move %s and %s away, and repeat the command", gateway.role.Data(), gateway.role.ConfigFile())
+	return fmt.Errorf("%w: the gateway of this computer belongs to another cluster, %s; nothing was changed", api.ErrConflict, gateway.identity.Identity.Cluster)
 }
 
 // Standby returns the changes that make this computer a standby host.
@@ -117,7 +126,8 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	}
 	node, gateway := p.node, p.gateway
 	if gateway.identity != nil && (node.identity == nil || node.identity.Identity.Cluster != gateway.identity.Identity.Cluster) {
-		return nil, otherCluster(gateway)
+		return nil, api.Advise(otherCluster(gateway), "if that cluster and the gateway's data are no longer needed, stop the service, move %s and %s away, and repeat the command",
+			gateway.role.Data(), gateway.role.ConfigFile())
 	}
 	p.libvirtAccess()
 	if err := p.configureNode(); err != nil {

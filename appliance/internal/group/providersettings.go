@@ -109,7 +109,11 @@ func (g *Group) restoreProviderSettings(ctx context.Context, saved providerSetti
 	return g.Record.Change(func(f *Record) { f.AtProvider.Lost, f.AtProvider.Retention = false, saved.Retention })
 }
 
+// restoreRetention extends a rule to the cluster's minimum retention, because a gateway may not set a shorter one.
 func (g *Group) restoreRetention(ctx context.Context, r api.Retention, st *rpc.StatusReply) error {
+	if days := st.GetMinimumDays(); r != (api.Retention{}) && r.Hourly/24 < days {
+		r.Daily = max(r.Daily, days)
+	}
 	id := g.Path.ID()
 	_, err := rpc.NewPointsClient(g.Cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: describe.RetentionRule(r)})
 	return apierr.FromCluster(err)

@@ -111,5 +111,6 @@ func (s *Overview) SupportBundle(ctx context.Context, w io.Writer, metrics, even
 
 // Backup implements admin.BackupExporter.
 func (s *Overview) Backup(w io.Writer) error {
+	s.BeforeBackup(context.Background())
 	return backup.Save(w, s.proc.Config.Data, daemon.CertsDir(s.proc.Config), s.proc.Clock.Now())
 }

@@ -43,7 +43,8 @@ type Overview struct {
 	Failbacks      func() []api.FailbackRun   // set before the start
 	UnprotectedVMs func() []api.UnprotectedVM // set before the start
 
-	Places func(context.Context) []space.Place // to which the process writes; set before the start
+	Places       func(context.Context) []space.Place // to which the process writes; set before the start
+	BeforeBackup func(context.Context)               // updates the files of a backup; set before the start
 
 	ClusterFacts func(*rpc.StatusReply, []*rpc.DiskStatus, []api.PlanSummary) []judge.Facts // set before the start
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
@@ -191,5 +192,5 @@ func (s *Catalog) deletedVolumeLifetime(ctx context.Context, id ident.GroupID) (
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
 	r, err := rpc.NewPointsClient(s.cluster.Conn).Rule(ctx, &rpc.RuleRequest{Group: id.UUID[:]})
-	return retentionOf(r.GetRule()).DeletedVolumeLifetime(), err
+	return describe.Retention(r.GetRule()).DeletedVolumeLifetime(), err
 }

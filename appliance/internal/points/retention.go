@@ -44,7 +44,7 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 			"give --keep-last 1 or more")
 	}
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
-		rule := &rpc.RetentionRule{Last: r.Last, Minutely: r.Minutely, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, Yearly: r.Yearly}
+		rule := describe.RetentionRule(r)
 		plan, err := s.retentionPlan(ctx, id, name, rule, in.DryRun)
 		if err == nil && plan.Retention != r { // the leader would keep fewer points than requested
 			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support minutely retention", rpc.ErrTooOld))
@@ -83,7 +83,7 @@ func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name str
 	if dryRun && r.GetRefusal() != "" { // a real attempt must reach the cluster, which reports it
 		return api.RetentionPlan{}, fmt.Errorf("%w: %s", api.ErrConflict, r.GetRefusal())
 	}
-	out := api.RetentionPlan{Group: name, Retention: retentionOf(r.GetRule())}
+	out := api.RetentionPlan{Group: name, Retention: describe.Retention(r.GetRule())}
 	numbers := r.GetDrops()[:min(len(r.GetDrops()), dropsMax)]
 	all := len(r.GetDrops()) + int(r.GetUnlisted())
 	out.Unlisted = all - len(numbers)
@@ -94,11 +94,6 @@ func (s *Policies) retentionPlan(ctx context.Context, id ident.GroupID, name str
 		out.Unlisted = all - len(out.Drops)
 	}
 	return out, nil
-}
-
-func retentionOf(r *rpc.RetentionRule) api.Retention {
-	return api.Retention{Last: r.GetLast(), Minutely: r.GetMinutely(), Hourly: r.GetHourly(), Daily: r.GetDaily(), Weekly: r.GetWeekly(),
-		Monthly: r.GetMonthly(), Yearly: r.GetYearly()}
 }
 
 // dropsMax is the maximum number of points that a retention plan lists.
@@ -128,7 +123,7 @@ func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name str
 }
 
 // DefaultRetention returns the retention policy that covers one week.
-func DefaultRetention() api.Retention { return retentionOf(raftstore.DefaultRule()) }
+func DefaultRetention() api.Retention { return describe.Retention(raftstore.DefaultRule()) }
 
 // retentionWatch holds the last seen lock and retention state of each group, by UUID. It lets every node, and the group's gateway,
 // report a change that was made elsewhere.

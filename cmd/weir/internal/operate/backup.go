@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 func BackupCommand() *cobra.Command {
 	c := &cobra.Command{Use: "backup", Short: "Save and restore a daemon's configuration",
 		Long: "A backup contains the identity, certificates, users, access rules and hooks of a gateway or node, but no volume data.\n" +
+			"That of a node also contains the recovery plans, the sites and the minimum retention.\n" +
 			"It includes private keys and secrets, so store it as securely as you store those.\n\n" +
 			"To keep recovery points of a VM, see weir protect vm --help."}
 	c.AddCommand(fetchBackupCommand())
@@ -46,8 +48,12 @@ func BackupCommand() *cobra.Command {
 			if errors.Is(err, backup.ErrInUse) {
 				err = fmt.Errorf("%w: %w", api.ErrConflict, err)
 			}
+			next := "a gateway fetches its volumes with: weir group restore"
+			if slices.Contains(names, backup.RestoredClusterFile) {
+				next = "to replace a lost standby host, continue with: weir setup standby"
+			}
 			if err == nil {
-				_, err = fmt.Fprintf(c.OutOrStdout(), "%d files restored; a gateway fetches its volumes with: weir group restore\n", len(names))
+				_, err = fmt.Fprintf(c.OutOrStdout(), "%d files restored; %s\n", len(names), next)
 			}
 			return err
 		}}

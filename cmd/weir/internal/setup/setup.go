@@ -26,7 +26,7 @@ type options struct {
 
 // Command returns weir setup.
 func Command() *cobra.Command {
-	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join}}
+	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join, ActAsOwner: cli.ActAsOwner}}
 	const common = "\n\nRun it as root, after installing the package. It lists its changes first, and asks if it runs at a terminal. It keeps your\n" +
 		"own settings, and can be repeated at any time."
 	standby := &cobra.Command{Use: "standby", Short: "Prepare this libvirt host to keep and start the copies of VMs", Args: cobra.NoArgs, RunE: o.standby,
@@ -38,6 +38,7 @@ func Command() *cobra.Command {
 		Long:    "Starts a gateway. TOKEN comes from weir setup standby, and is needed only the first time. - reads it from the standard input." + common,
 		Example: "  weir setup source TOKEN\n  weir setup source --dry-run", ValidArgsFunction: cli.Complete(cli.FreeText)}
 	source.Flags().StringVar(&o.Address, "address", "", "`HOST[:PORT]` at which this host reaches the standby host (default: the address in the token)")
+	source.Flags().BoolVar(&o.ReplaceStandby, "replace-standby", false, "give up a lost standby host, and send all data to that of TOKEN; protections and settings are kept")
 
 	c := &cobra.Command{Use: "setup", Short: "Prepare a libvirt host at the standby site or the source site", Example: "  weir setup standby\n  weir setup source TOKEN"}
 	f := c.PersistentFlags()
@@ -95,6 +96,11 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 		return err
 	}
 	return output.Print(c, false, nil, func(p *output.Printer) {
+		if o.ReplaceStandby {
+			p.Line("This source host uses the new standby host. A machine has no recovery point until it is copied again. To see the progress:")
+			p.Line("  weir protect list")
+			return
+		}
 		p.Line("This source host is ready. To protect its VMs, name the standby host's directory:")
 		p.Line("  weir protect vm --all --standby %s", shell.Word(setup.DefaultStandby))
 	})

@@ -1,0 +1,150 @@
+package clustersettings
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/backup"
+	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/ops/plans"
+	"github.com/weirstor/weir/appliance/internal/points"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// settings is the content of backup.ClusterFile, which docs/formats/admin.md specifies.
+type settings struct {
+	MinimumDays uint32        `json:"minimum_days,omitempty"`
+	Hosts       []host        `json:"hosts,omitempty"`
+	Plans       []plans.Saved `json:"plans,omitempty"`
+}
+
+type host struct {
+	Role string `json:"role"`
+	Name string `json:"name"`
+	Site string `json:"site"`
+}
+
+// Mirror keeps the file of a provider node up to date. It is safe for concurrent use.
+type Mirror struct {
+	Proc     *daemon.Process
+	Cluster  *cluster.Client
+	Plans    *plans.Service
+	Policies *points.Policies
+
+	mu sync.Mutex
+}
+
+// Sync updates the file, after it has applied that of a restored backup. Without a leader it changes nothing.
+func (m *Mirror) Sync(ctx context.Context) {
+	if m.Proc.Role != api.RoleProvider || m.Proc.CheckStarted() != nil {
+		return
+	}
+	st, _, _ := m.Cluster.Latest()
+	if st.GetLeader() == "" {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, cluster.LongTimeout)
+	defer cancel()
+	text, err := os.ReadFile(m.path(backup.RestoredClusterFile))
+	if err == nil {
+		err = m.restore(ctx, text)
+	} else if errors.Is(err, os.ErrNotExist) {
+		err = m.save(ctx, st)
+	}
+	if err != nil {
+		m.Proc.Log.Debug("the cluster's settings were not copied; retrying", "error", err)
+	}
+}
+
+func (m *Mirror) path(name string) string { return filepath.Join(m.Proc.Config.Data, name) }
+
+func (m *Mirror) save(ctx context.Context, cached *rpc.StatusReply) error {
+	path := m.path(backup.ClusterFile)
+	stored, _ := os.ReadFile(path) // a missing or damaged file is replaced
+	if text, err := m.encode(cached); err != nil || bytes.Equal(text, stored) {
+		return err
+	}
+	st, err := m.currentStatus(ctx)
+	if err != nil {
+		return err
+	}
+	text, err := m.encode(st)
+	if err == nil {
+		err = m.Proc.Files.FS().MkdirAll(filepath.Dir(path))
+	}
+	if err != nil {
+		return err
+	}
+	return m.Proc.Files.Replace(path, text)
+}
+
+// currentStatus first waits for the leader, because a node that is replaying its log lacks settings.
+func (m *Mirror) currentStatus(ctx context.Context) (*rpc.StatusReply, error) {
+	if _, err := m.Plans.Plans(ctx); err != nil {
+		return nil, err
+	}
+	return m.Cluster.Refresh(ctx)
+}
+
+func (m *Mirror) encode(st *rpc.StatusReply) ([]byte, error) {
+	saved, err := m.Plans.Export()
+	if err != nil {
+		return nil, err
+	}
+	s := settings{MinimumDays: st.GetMinimumDays(), Plans: saved}
+	for _, h := range st.GetHosts() {
+		if h.GetSite() != "" {
+			s.Hosts = append(s.Hosts, host{h.GetRole(), h.GetName(), h.GetSite()})
+		}
+	}
+	return json.Marshal(s)
+}
+
+// restore applies a restored file, unless the node has joined other nodes, whose settings are newer.
+func (m *Mirror) restore(ctx context.Context, text []byte) error {
+	st, err := m.currentStatus(ctx)
+	if err != nil {
+		return err
+	}
+	var s settings
+	if err := json.Unmarshal(text, &s); err != nil {
+		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("%s is damaged: %v. Set the recovery plans, the sites and the minimum retention again",
+			m.path(backup.RestoredClusterFile), err))
+	} else if len(st.GetNodes()) == 1 {
+		if err := m.addMissing(ctx, s, st); err != nil {
+			return err
+		}
+		m.Proc.Event("info", "backup.restored", "the recovery plans, the sites and the minimum retention were taken from the backup")
+	}
+	return m.Proc.Files.Rename(m.path(backup.RestoredClusterFile), m.path(backup.ClusterFile))
+}
+
+// addMissing changes no setting that the cluster has, so it can be repeated.
+func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply) error {
+	if st.GetMinimumDays() == 0 && s.MinimumDays > 0 {
+		if _, err := m.Policies.SetMinimumRetention(ctx, api.MinimumRetentionSet{Days: s.MinimumDays}); err != nil {
+			return err
+		}
+	}
+	for _, h := range s.Hosts {
+		_, err := m.Cluster.ChangeHost(ctx, h.Role, h.Name, func(r *rpc.HostRecord) error {
+			r.Site = cmp.Or(r.GetSite(), h.Site)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return m.Plans.Import(ctx, s.Plans)
+}
