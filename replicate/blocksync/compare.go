@@ -47,8 +47,15 @@ func (s *Source) Equal(d *Difference) bool { return d.Bytes() == 0 && d.state ==
 
 // Ranges yields the differing bytes in address order, in pieces of at most RangeBytesMax.
 func (d *Difference) Ranges() iter.Seq[target.Range] {
+	return d.rangesOf(roaring64.Or(&d.data, &d.zero))
+}
+
+// DataRanges is like Ranges, without the blocks that are zero at the point.
+func (d *Difference) DataRanges() iter.Seq[target.Range] { return d.rangesOf(&d.data) }
+
+func (d *Difference) rangesOf(set *roaring64.Bitmap) iter.Seq[target.Range] {
 	return func(yield func(target.Range) bool) {
-		for blocks := range batches(roaring64.Or(&d.data, &d.zero), readBlocks) {
+		for blocks := range batches(set, readBlocks) {
 			for _, run := range runsOf(blocks) {
 				if !yield(bytesOf(run, d.size)) {
 					return

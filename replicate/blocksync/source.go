@@ -118,6 +118,26 @@ func (s *Source) DataFrom(ctx context.Context, off, end int64) int64 {
 	return end
 }
 
+// DataBytes returns the size of the volume without its holes.
+func (s *Source) DataBytes(ctx context.Context) (n int64, _ error) {
+	for off := int64(0); off < s.size; {
+		reply, err := s.extents(ctx, &rpc.PointExtentsRequest{Offset: off, Length: min(extentBytesMax, s.size-off), Limit: 4096})
+		if err != nil {
+			return 0, err
+		}
+		start := off
+		for _, x := range reply.GetExtents() {
+			if off += x.GetLength(); target.ExtentKind(x.GetKind()) == target.Data {
+				n += x.GetLength()
+			}
+		}
+		if off <= start {
+			return 0, fmt.Errorf("the provider lists no extent at offset %d", start)
+		}
+	}
+	return n, nil
+}
+
 func (s *Source) extents(ctx context.Context, r *rpc.PointExtentsRequest) (*rpc.PointExtentsReply, error) {
 	r.Point, r.Volume = s.point, s.volume.UUID[:]
 	return rpc.NewProviderClient(s.conn).PointExtents(ctx, r)
