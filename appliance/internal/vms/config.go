@@ -16,13 +16,10 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-// defaultScratch is on a disk rather than in memory, and QEMU's user can write to it.
-const defaultScratch = "/var/tmp"
-
 // configOf validates a request. The result lacks the owner and the UUID.
 func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 	c := vm.Config{Libvirt: in.Libvirt, QMP: in.QMP, GuestAgent: in.GuestAgent, Freeze: in.Freeze,
-		Scratch: filepath.Clean(cmp.Or(in.Scratch, s.proc.Config.Scratch, defaultScratch)), ScratchLimit: in.ScratchLimit}
+		Scratch: filepath.Clean(cmp.Or(in.Scratch, s.proc.Config.Scratch, vm.DefaultScratch)), ScratchLimit: in.ScratchLimit}
 	invalid := func(field string, err error) (vm.Config, error) {
 		return c, api.At(field, fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}

@@ -1,12 +1,15 @@
 package hostconfig
 
 import (
+	"cmp"
 	"net"
 	"strconv"
 
 	"libvirt.org/go/libvirtxml"
 
+	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/appliance/machine/machinedef"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
@@ -59,11 +62,34 @@ func isNBDURI(s string) bool {
 	return err == nil
 }
 
-// driveLetters returns the suffix of the device name with the given index: a to z, then aa, ab and so on.
-func driveLetters(index int) string {
+// DriveLetters returns the suffix of the device name with the given index: a to z, then aa, ab and so on.
+func DriveLetters(index int) string {
 	letter := string(rune('a' + index%26))
 	if index < 26 {
 		return letter
 	}
-	return driveLetters(index/26-1) + letter
+	return DriveLetters(index/26-1) + letter
+}
+
+// addDiskIDs passes the IDs of the disks on to a domain, so that its own recovery points have them too.
+func (m *Machine) addDiskIDs(domain *libvirtxml.Domain) error {
+	var record diskid.Record
+	for i, d := range m.Definition.Disks {
+		if d.ID == "" {
+			continue
+		}
+		text, err := domain.Devices.Disks[i].Marshal()
+		x, unreadable := virt.ParseXML(text)
+		if err := cmp.Or(err, unreadable); err != nil {
+			return err
+		}
+		disk := diskid.Describe(x)
+		disk.ID, disk.Decrypted = d.ID, d.Encrypted
+		record = append(record, disk)
+	}
+	if record != nil {
+		domain.Metadata = cmp.Or(domain.Metadata, &libvirtxml.DomainMetadata{})
+		domain.Metadata.XML += record.Metadata().String()
+	}
+	return nil
 }

@@ -58,6 +58,9 @@ func (m *Machine) DomainXML() (string, error) {
 		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
 	m.addDisks(d.Devices)
+	if err := m.addDiskIDs(&d); err != nil {
+		return "", err
+	}
 	m.addInterfaces(d.Devices)
 	return d.Marshal()
 }
@@ -141,7 +144,7 @@ func targetIndexes(disks []machinedef.Disk) []int {
 		counted = append(counted, count[prefix])
 		count[prefix]++
 		for n := next[prefix]; n < limit; n++ {
-			if strings.HasSuffix(d.Volume, "-"+prefix+driveLetters(n)) {
+			if strings.HasSuffix(d.Volume, "-"+prefix+DriveLetters(n)) {
 				named, next[prefix] = append(named, n), n+1
 			}
 		}
@@ -155,7 +158,7 @@ func targetIndexes(disks []machinedef.Disk) []int {
 func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 	targets, boot := targetIndexes(m.Definition.Disks), machinedef.BootOrder(m.Definition)
 	for i, d := range m.Definition.Disks {
-		x := newDiskXML(d, m.Disks[d.Volume], targetPrefixes[d.Bus]+driveLetters(targets[i]))
+		x := newDiskXML(d, m.Disks[d.Volume], targetPrefixes[d.Bus]+DriveLetters(targets[i]))
 		if m.OverlayDir != "" {
 			x.Source, x.Driver.Type = newSourceXML(Disk{File, m.overlayPath(i)}), "qcow2"
 		}

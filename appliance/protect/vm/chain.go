@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/intercept/vfs"
 )
 
@@ -28,7 +30,7 @@ var readableFormats = []string{"raw", "qcow2", "qed", "vdi", "vhdx", "vmdk", "vp
 // inspectImage sets the size and the stamps of a disk whose VM is shut off. It fails unless opening d.Image gives exactly the content
 // that the guest would see, and all of that is in local files.
 func inspectImage(ctx context.Context, d *disk) error {
-	if strings.Contains(d.Image+d.Opaque, GuardSuffix) { // libvirt's error names a missing volume
+	if strings.Contains(d.Image+diskid.Source(d.Element), GuardSuffix) {
 		return errors.New("a restore or a failback has not finished writing it; if none is running, repeat its command")
 	}
 	if d.Opaque != "" {
@@ -111,6 +113,11 @@ func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	if err := (vfs.OS{}).CheckNoWriter(path); err != nil {
 		return "", "", err
 	}
+	return d.statFile(path)
+}
+
+// statFile is like stampFile, but ignores writers, and needs no right to open the file.
+func (d *disk) statFile(path string) (stamp, writeMark string, err error) {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
 		return "", "", &os.PathError{Op: "stat", Path: path, Err: err}
@@ -123,8 +130,9 @@ func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	}
 	d.Changed, d.OnDevice = time.Now(), true
 	// A device has no modification time. Its counters are described in Linux's Documentation/block/stat.rst.
-	const sectorsWritten, sectorsDiscarded = 6, 13
-	stat, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev))))
+	const sectorsRead, sectorsWritten, sectorsDiscarded = 2, 6, 13
+	sysfs := fmt.Sprintf("/sys/dev/block/%d:%d/", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)))
+	stat, err := os.ReadFile(sysfs + "stat")
 	if err != nil {
 		return "", "", err
 	}
@@ -132,7 +140,13 @@ func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	if counters[sectorsWritten] != "0" {
 		writeMark = path + " " + counters[sectorsWritten]
 	}
-	// The time of the device file changes with each boot and each activation, when the counters start again.
+	// udev changes the times of the device file after each writer, so they count only for a driver that has no counters. The counters
+	// start again with each boot and each activation, which gives the device a new inode and a new sequence number.
+	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && counters[sectorsRead] != "0" {
+		sequence, _ := os.ReadFile(sysfs + "diskseq") // not for a partition, or before Linux 5.15
+		size, _ := os.ReadFile(sysfs + "size")
+		stamp = fmt.Sprintf("%s %d %d %s", path, st.Rdev, st.Ino, bytes.Fields(slices.Concat(boot, sequence, size)))
+	}
 	return stamp + " " + counters[sectorsWritten] + " " + counters[sectorsDiscarded], writeMark, nil
 }
 

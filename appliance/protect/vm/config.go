@@ -23,6 +23,9 @@ type Config struct {
 	ScratchLimit int64  `json:"scratch_limit,omitempty"` // bytes for all scratch files; 0: as long as there is free space
 }
 
+// DefaultScratch is on a disk rather than in memory, and QEMU's user can write to it.
+const DefaultScratch = "/var/tmp"
+
 // ScratchDirMax is the longest path of a scratch directory that leaves room for the name of a socket in it.
 const ScratchDirMax = 107 - len("/weir-01234567-0123456789abcdef.sock")
 

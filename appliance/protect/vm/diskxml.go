@@ -57,7 +57,7 @@ func diskOf(x *virt.Node) disk {
 	blockSize, _ := strconv.Atoi(x.Find("blockio").Attr("logical_block_size")) // libvirt has validated it
 	d := disk{
 		SourceDisk: api.SourceDisk{Name: x.Find("target").Attr("dev"), BlockSize: cmp.Or(blockSize, 512)},
-		Image:      sourcePath(x), Format: cmp.Or(x.Find("driver").Attr("type"), "raw"), Opaque: opaque(x),
+		Image:      sourcePath(x), Format: cmp.Or(x.Find("driver").Attr("type"), "raw"), Opaque: opaque(x), Element: x,
 	}
 	for b := x.Find("backingStore"); b != nil; b = b.Find("backingStore") {
 		d.Backing = append(d.Backing, layer{sourcePath(b), b.Find("format").Attr("type")})

@@ -47,6 +47,9 @@ func Presences(ctx context.Context, uri string) (map[string]Presence, error) {
 	}
 	out := make(map[string]Presence, len(records))
 	for _, r := range records {
+		if IsDiskServer(r.Dom.Name) {
+			continue
+		}
 		values := map[string]int32{}
 		for _, param := range r.Params {
 			values[param.Field], _ = param.Value.I.(int32)

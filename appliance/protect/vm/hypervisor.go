@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -110,13 +111,15 @@ type disk struct {
 	Bitmaps []bitmap `json:"-"`
 
 	// While it is shut off:
+	Element   *virt.Node     `json:"-"` // in libvirt's definition
+	Socket    string         `json:"-"` // of the DiskServer through which it is read, or ""
 	Opaque    string         `json:"-"` // why only QEMU can read the disk, or ""
 	Backing   []layer        `json:"-"` // as far as the definition names the backing images
 	Stored    []storedBitmap `json:"-"`
 	Stamp     string         `json:"-"` // of all files of the chain
 	WriteMark string         `json:"-"` // of the active image
 	Changed   time.Time      `json:"-"` // no file of the chain has changed since
-	OnDevice  bool           `json:"-"` // one of them is a block device, whose stamp misses the writes of other hosts
+	OnDevice  bool           `json:"-"` // one of them is a block device or on the network, so the stamp misses the writes of other hosts
 }
 
 const passedThrough = "the guest's SCSI commands are passed through"

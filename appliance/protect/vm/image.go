@@ -17,10 +17,10 @@ import (
 )
 
 // inspectImages completes the inventory of a VM that is shut off.
-func inspectImages(ctx context.Context, inv *inventory) error {
+func inspectImages(ctx context.Context, c Config, inv *inventory) error {
 	inv.Disks = slices.Clone(inv.Disks)
 	for i := range inv.Disks {
-		if err := inspectImage(ctx, &inv.Disks[i]); err != nil {
+		if err := inspectStopped(ctx, c, &inv.Disks[i]); err != nil {
 			return fmt.Errorf("the VM is shut off, and its disk %s cannot be read: %w; the last recovery point is kept, and rounds resume when the VM runs", inv.Disks[i].Name, err)
 		}
 	}
@@ -28,7 +28,7 @@ func inspectImages(ctx context.Context, inv *inventory) error {
 		return nil
 	}
 	nvram := *inv.NVRAM
-	switch err := inspectImage(ctx, &nvram); {
+	switch err := inspectStopped(ctx, c, &nvram); {
 	case errors.Is(err, os.ErrNotExist): // libvirt creates it at the first start
 		inv.NVRAM = nil
 	case err != nil:
@@ -40,7 +40,11 @@ func inspectImages(ctx context.Context, inv *inventory) error {
 }
 
 // serveImage runs f while qemu-nbd serves an image read-only. It takes no lock, which would keep the VM from starting.
+// A disk that has a DiskServer is read from that.
 func serveImage(ctx context.Context, d disk, f func(client.Place) error) error {
+	if d.Socket != "" {
+		return f(serverPlace(d.Socket))
+	}
 	var place client.Place
 	var first *client.Client // keeps qemu-nbd running between the connections of f
 	stop, err := qemunbd.Start(ctx, qemunbd.Options{

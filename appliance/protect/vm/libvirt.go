@@ -29,7 +29,9 @@ func Domains(ctx context.Context, uri string) (list []Domain, err error) {
 	err = virt.Call(ctx, uri, func(l *libvirt.Libvirt) error {
 		domains, _, err := l.ConnectListAllDomains(1, 0)
 		for _, d := range domains {
-			list = append(list, Domain{Name: d.Name, UUID: hex.EncodeToString(d.UUID[:])})
+			if !IsDiskServer(d.Name) {
+				list = append(list, Domain{Name: d.Name, UUID: hex.EncodeToString(d.UUID[:])})
+			}
 		}
 		return err
 	})
@@ -151,7 +153,7 @@ func (v *libvirtVM) inspect(ctx context.Context) (inventory, error) {
 	}
 	nvram := domain.Find("os", "nvram")
 	if path := cmp.Or(sourcePath(nvram), strings.TrimSpace(nvram.Content())); !inv.Running && nvram != nil && (path != "" || len(nvram.Elements()) > 0) {
-		inv.NVRAM = &disk{Image: path, Format: cmp.Or(nvram.Attr("format"), "raw"), Opaque: opaque(nvram)}
+		inv.NVRAM = &disk{Image: path, Format: cmp.Or(nvram.Attr("format"), "raw"), Opaque: opaque(nvram), Element: nvram}
 	} else {
 		inv.NVRAM = nvramOf(devices)
 	}

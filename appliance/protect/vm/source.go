@@ -30,7 +30,8 @@ type Source struct {
 	described   inventory // by the latest Describe
 	parts       parts     // from that until the end of Copy
 	describedAt time.Time // before that began to inspect the VM
-	warnings    []string  // from the latest round
+	identities  identities
+	warnings    []string // from the latest round
 }
 
 // NewSource returns the source of a machine. dir is an existing directory for its state, which no other Source uses.
@@ -96,7 +97,7 @@ func (s *Source) inspect(ctx context.Context) (inventory, error) {
 		return inv, errNoDisk
 	}
 	if !inv.Running {
-		err = inspectImages(ctx, &inv)
+		err = inspectImages(ctx, s.config, &inv)
 	}
 	return inv, err
 }
@@ -131,6 +132,9 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	}
 	s.describedAt = time.Now()
 	inv, err := s.locate(ctx)
+	if err == nil && s.identify(ctx, inv) {
+		inv, err = s.locate(ctx)
+	}
 	if err != nil {
 		return protect.Machine{}, err
 	}
@@ -187,6 +191,8 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	}
 	if result.Definition, err = s.definition(inv); err != nil {
 		s.warnings = append(s.warnings, fmt.Sprintf("the VM's definition is not stored with its recovery points: %v", err))
+	} else {
+		s.identities.addTo(result.Definition, s.machine, inv)
 	}
 	return result, recordDomain(s.files, s.dir, s.described.domain)
 }

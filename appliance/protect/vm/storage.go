@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
+	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/intercept/durable"
 )
@@ -22,6 +24,8 @@ const NVRAMDisk = nvramName
 type Storage struct {
 	Name          string
 	Path, Format  string // Path is empty for a volume of a pool, and for storage on the network
+	Source        string // see diskid.Source
+	XML           string // the element
 	BlockSize     int
 	Unprotectable string // why rounds leave the disk out, or ""
 	Opaque        string // why only QEMU can open it, or ""
@@ -35,7 +39,25 @@ func StorageOf(x *virt.Node) Storage {
 	if x.Name == "nvram" {
 		d.Name, d.Image, d.Format = nvramName, cmp.Or(d.Image, strings.TrimSpace(x.Content())), cmp.Or(x.Attr("format"), "raw")
 	}
-	return Storage{Name: d.Name, Path: d.Image, Format: d.Format, BlockSize: d.BlockSize, Unprotectable: unprotectable(x), Opaque: d.Opaque, backing: d.Backing}
+	return Storage{Name: d.Name, Path: d.Image, Format: d.Format, BlockSize: d.BlockSize, Unprotectable: unprotectable(x), Opaque: d.Opaque,
+		Source: cmp.Or(diskid.Source(x), d.Image), XML: x.String(), backing: d.Backing}
+}
+
+// Place names the storage for users.
+func (s Storage) Place() string { return cmp.Or(s.Path, s.Source) }
+
+// Encryption returns the element <encryption> of a disk's active image, or else of a backing image, or nil.
+func Encryption(x *virt.Node) *virt.Node {
+	if x == nil {
+		return nil
+	}
+	return cmp.Or(x.Find("source", "encryption"), x.Find("encryption"), Encryption(x.Find("backingStore")))
+}
+
+// IsDevice reports whether path is a block device.
+func IsDevice(path string) bool {
+	st, err := os.Stat(path)
+	return err == nil && st.Mode().Type() == os.ModeDevice
 }
 
 // Chain describes the files of a Storage.
@@ -77,11 +99,10 @@ func (s Storage) Chain(ctx context.Context) (c Chain, unusable error) {
 	return c, unusable
 }
 
-// WriteStamp returns a text that changes when this host writes to a file or device, but not when libvirt changes a file's owner. It
-// returns vfs.ErrLocked while a program has the file open for writing.
+// WriteStamp returns a text that changes when this host writes to a file or device, but not when libvirt changes a file's owner.
 func WriteStamp(path string) (string, error) {
 	var d disk
-	stamp, mark, err := d.stampFile(path)
+	stamp, mark, err := d.statFile(path)
 	if d.OnDevice {
 		return stamp, err
 	}

@@ -2,13 +2,14 @@
 //
 // Sync has these steps:
 //
-//  1. The disks of the point are matched with those of the domain, by name (plan.go).
+//  1. The disks of the point are matched with those of the domain by their IDs (match.go), and get the point's names (names.go). A disk
+//     whose image is missing or damaged gets a new one (examine.go, placement.go).
 //  2. Each image is compared with the point. Lost blocks, free space and the images of other domains are checked. Up to here, nothing
 //     is changed.
 //  3. The domain is defined with the disks of the point, and with the guard: each source names a file that does not exist. The
 //     VM then cannot start, even after a reboot without Weir.
-//  4. The images are created, resized and written through qemu-nbd, so they keep their format, snapshots and backing files.
+//  4. The images are resized and written through a vm.DiskServer, so they keep their format, encryption, snapshots and backing files.
 //
-// Release removes the guard. The package keeps no other state, so each function can be repeated after a crash, also with another point.
+// Release removes the guard. The package keeps no other durable state, so each function can be repeated after a crash, also with another point.
 // The caller pins the points, and runs only one function at a time for a domain. docs/formats/restore.md specifies the guard.
 package vmrestore

@@ -106,11 +106,17 @@ func storageOf(l *libvirt.Libvirt, x *virt.Node) vm.Storage {
 // setGuard replaces the guard of a disk with suffix, and reports whether it had one.
 func setGuard(disk *virt.Node, suffix string) (had bool) {
 	for _, source := range disk.All("source") {
+		if source.Attr("protocol") != "" && source.Attr("name") == "" { // the default export of an NBD server
+			source.Set("name", "")
+		}
 		for i, a := range source.Attrs {
-			if slices.Contains([]string{"file", "dev", "volume"}, a.Name) {
+			if slices.Contains([]string{"file", "dev", "volume", "name"}, a.Name) {
 				plain, found := strings.CutSuffix(a.Value, vm.GuardSuffix)
 				source.Attrs[i].Value, had = plain+suffix, had || found
 			}
+		}
+		if source.Attr("name") == "" {
+			source.Unset("name")
 		}
 	}
 	return had
@@ -136,19 +142,31 @@ func Guarded(ctx context.Context, t Target) (guarded bool, err error) {
 	return guarded, err
 }
 
-// Release removes the guard, if there is one. The latest Sync must have succeeded.
+// Release removes the guard, if there is one, and closes the disks. The latest Sync must have succeeded.
 func Release(ctx context.Context, t Target) error {
 	return t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
 		if len(d.guarded) == 0 {
 			return nil
 		}
+		if err := vm.EndDiskServers(l, t.UUID); err != nil {
+			return err
+		}
 		return define(l, d.root.String())
 	})
 }
 
+func (t Target) config() vm.Config {
+	return vm.Config{Libvirt: t.Libvirt, UUID: t.UUID, Exclude: t.Exclude, Scratch: t.Scratch}
+}
+
+// Expose is vm.Expose for the domain.
+func Expose(ctx context.Context, t Target) (done func(), _ error) { return vm.Expose(ctx, t.config()) }
+
 // Stop asks the guest to shut down, and powers the VM off if it has not done so after patience. A paused VM is powered off at once.
 func Stop(ctx context.Context, t Target, patience time.Duration) error {
 	const poll = 250 * time.Millisecond
+	// Only the running QEMU shows a block copy since the last round. After a failure, the copy may count as another disk, and is kept.
+	_ = vm.RecordDisks(ctx, t.config())
 	for giveUp, asked, off := time.Now().Add(patience), false, false; ; asked = true {
 		err := t.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
 			switch {

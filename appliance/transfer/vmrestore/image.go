@@ -3,14 +3,11 @@ package vmrestore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -19,17 +16,16 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/intercept/vfs"
-	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Image is an image that qemu-nbd has opened. It reads as zeroes beyond its end, so the zero value stands for a missing image. All
+// Image is an image that qemu-nbd or libvirt has opened. It reads as zeroes beyond its end, so the zero value stands for a missing image. All
 // methods except Close are safe for concurrent use.
 type Image struct {
-	nbd  *client.Client
-	size int64
-	stop func()
+	nbd    *client.Client
+	size   int64
+	stop   func()
+	server *vm.DiskServer // nil with qemu-nbd
 }
 
 // openMode is the way in which an image is opened.
@@ -37,8 +33,7 @@ type openMode int
 
 const (
 	reading        openMode = iota // without a lock
-	writing                        // QEMU opens the backing files read-only
-	writingOverlay                 // without its backing file
+	writingOverlay                 // a new file, without its backing file
 )
 
 // openImage starts qemu-nbd. Reads and writes fail once ctx ends.
@@ -62,6 +57,20 @@ func openImage(ctx context.Context, s vm.Storage, mode openMode) (*Image, error)
 	return &Image{nbd: c, size: c.Size, stop: stop}, nil
 }
 
+// openImage has libvirt open a disk of the domain. Unless size is 0, it resizes the disk. ctx limits only the opening.
+func (t Target) openImage(ctx context.Context, s vm.Storage, access vm.Access, size int64) (*Image, error) {
+	server, err := vm.ServeDisk(ctx, t.config(), s, access, size)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Open(ctx, server.Place)
+	if err != nil {
+		server.Close()
+		return nil, fmt.Errorf("opening %s: %w", s.Place(), err)
+	}
+	return &Image{nbd: c, size: c.Size, stop: server.Close, server: server}, nil
+}
+
 // OpenDisk opens a disk of a domain for reading, until ctx ends. If the VM runs, the content may be outdated or wrong, so it is only
 // for use as a blocksync.Reader.
 func OpenDisk(ctx context.Context, t Target, name string) (*Image, error) {
@@ -80,7 +89,7 @@ func OpenDisk(ctx context.Context, t Target, name string) (*Image, error) {
 	return openImage(ctx, found, reading)
 }
 
-// Close returns when qemu-nbd has closed the image.
+// Close returns when QEMU has closed the image.
 func (m *Image) Close() {
 	if m.nbd != nil {
 		_ = m.nbd.Close() // a writer has flushed before
@@ -129,8 +138,8 @@ func (m *Image) isZero(off, end int64) bool {
 // WriteAt implements blocksync.Disk.
 func (m *Image) WriteAt(p []byte, off int64) error { return m.nbd.WriteAt(p, off, false) }
 
-// Zero implements blocksync.Disk. A preallocated image keeps its space.
-func (m *Image) Zero(off, n int64) error { return m.nbd.WriteZeroes(off, n, false, true) }
+// Zero implements blocksync.Disk. QEMU frees the space only if the disk permits discards.
+func (m *Image) Zero(off, n int64) error { return m.nbd.WriteZeroes(off, n, false, false) }
 
 // Flush implements blocksync.Disk.
 func (m *Image) Flush() error { return m.nbd.Flush() }
@@ -155,28 +164,4 @@ func createImage(ctx context.Context, s vm.Storage, size int64, fill func(vm.Sto
 		return fmt.Errorf("%s: %w", s.Path, os.ErrExist)
 	}
 	return durable.Rename(temp.Path, s.Path)
-}
-
-func isDevice(path string) bool {
-	st, err := os.Stat(path)
-	return err == nil && st.Mode().Type() == os.ModeDevice
-}
-
-// stampOf returns a text that changes when a file of the chain is written. It waits briefly for a writer to leave, which may be the
-// qemu-nbd of a gateway that was killed.
-func stampOf(ctx context.Context, c vm.Chain) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	all := sha256.New()
-	for _, path := range slices.Concat(c.Own, c.Backing) {
-		stamp, err := vm.WriteStamp(path)
-		for errors.Is(err, vfs.ErrLocked) && backoff.Sleep(ctx, 100*time.Millisecond) == nil {
-			stamp, err = vm.WriteStamp(path)
-		}
-		if err != nil {
-			return "", err
-		}
-		fmt.Fprintln(all, stamp)
-	}
-	return fmt.Sprintf("%.16x", all.Sum(nil)), nil
 }

@@ -3,17 +3,13 @@ package vmrestore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/digitalocean/go-libvirt"
-	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/replicate/blocksync"
@@ -26,8 +22,10 @@ type Plan struct {
 	Missing bool // the domain is created
 	Running bool
 	Guarded bool   // an earlier Sync has not been released
-	Stamp   string // changes when an image is written; meaningless while the VM runs or is guarded
+	Stamp   string // changes when a protected image is written, whatever the point; meaningless while the VM runs or is guarded
 	Disks   []api.RestoredDisk
+	Images  []string         // the sources of the domain's disks that the point has too
+	Space   map[string]int64 // by directory, the bytes by which the images grow at least; only from Inspect
 	Notes   []string
 
 	// Confirmation is set if the Notes list resources of the host that a domain from the cluster names. Sync needs it as Target.Confirmed.
@@ -43,18 +41,37 @@ type job struct {
 	domain  domain  // its root is changed to the definition after the restore
 	disks   []*disk // those that get the point's content
 
+	record    diskid.Record // of the domain before the restore
+	byName    bool          // see listDisks
+	models    []*virt.Node  // see findModels
+	decrypted bool          // the models are a standby site's copies of encrypted disks
+
+	since    Result // Options.Since
+	session  *Session
+	headers  map[string]headers // by source
+	cleanups []func()
+
 	platform platformWork
 }
 
 // disk is a disk of the point and its image.
 type disk struct {
 	Disk
-	element *virt.Node
-	storage vm.Storage
-	action  api.RestoreAction
-	chain   vm.Chain
-	stamp   string // of the chain; empty if the VM runs or the image is new
-	newSize int64  // of the image
+	id       string // its ID in the domain after the restore
+	hardware api.MachineDisk
+	element  *virt.Node
+	storage  vm.Storage
+	action   api.RestoreAction
+	chain    vm.Chain
+	stamp    string // of the chain; empty if the VM runs or the image has none
+	newSize  int64  // of the image
+	direct   bool   // qemu-nbd can read it
+
+	damaged  vm.Storage // the image that a new one replaces, if qemu-nbd may be able to read it
+	setAside string     // the path to which that image is renamed, if the new one takes its place
+
+	reader *Image
+	writer *writer
 
 	source     *blocksync.Source
 	difference *blocksync.Difference
@@ -62,25 +79,39 @@ type disk struct {
 	written    int64
 }
 
-// Inspect returns what Sync would do, or why it would refuse. It changes nothing, reads no content, and works while the VM runs.
+// Inspect returns what Sync would do, or why it would refuse. It changes nothing, locks no image, and works while the VM runs.
 func Inspect(ctx context.Context, t Target, p Point) (Plan, error) {
 	j := &job{target: t, point: p, preview: true}
-	err := j.plan(ctx)
-	if err != nil {
+	defer j.close()
+	if err := j.plan(ctx); err != nil {
 		return Plan{}, err
 	}
 	// A read-only disk may be shared, as long as it is equal to the point.
-	return j.Plan, j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), func(d *disk) bool { return d.element.Find("readonly") != nil }))
+	err := j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), (*disk).readOnly))
+	if err == nil {
+		err = j.estimateSpace(ctx)
+	}
+	return j.Plan, err
 }
 
+// newJob returns a job that only reads. The caller closes it, also after an error.
 func newJob(ctx context.Context, t Target, p Point) (*job, error) {
 	j := &job{target: t, point: p}
 	return j, j.plan(ctx)
 }
 
 func (j *job) plan(ctx context.Context) error {
+	writes := j.session != nil
+	j.session, j.headers = cmp.Or(j.session, &Session{}), map[string]headers{}
 	err := j.target.withDomain(ctx, func(l *libvirt.Libvirt, d domain) error {
 		j.domain, j.Plan = d, Plan{Domain: cmp.Or(d.handle.Name, j.target.Name), Missing: d.root == nil, Running: d.running(), Guarded: len(d.guarded) > 0}
+		if writes {
+			if err := j.resumeSession(ctx, l); err != nil {
+				return err
+			}
+		}
+		j.Stamp = j.stampDomain(ctx, l)
+		j.findModels(l)
 		prepare := j.checkDomain
 		if j.Missing {
 			prepare = j.newDomain
@@ -88,24 +119,24 @@ func (j *job) plan(ctx context.Context) error {
 		if err := prepare(l); err != nil {
 			return err
 		}
-		if err := j.matchPlatform(ctx, l); err != nil {
-			return err
+		if len(j.models) == 0 {
+			j.models = diskid.Elements(j.domain.root)
 		}
 		return j.matchDisks(ctx, l)
 	})
-	if err == nil && !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk }) {
-		err = fmt.Errorf("%w: the recovery point has no disk that can be restored to VM %s", api.ErrConflict, j.Domain)
+	if err != nil {
+		return err
 	}
-	stamps := sha256.New()
-	for _, d := range j.disks {
-		fmt.Fprintln(stamps, d.stamp)
+	if !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk }) {
+		return fmt.Errorf("%w: the recovery point has no disk that can be restored to VM %s", api.ErrConflict, j.Domain)
 	}
-	j.Stamp = fmt.Sprintf("%.16x", stamps.Sum(nil))
-	return err
+	return j.examineDisks(ctx)
 }
 
 func (j *job) note(format string, args ...any) {
-	j.Notes = append(j.Notes, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(j.Notes, text) {
+		j.Notes = append(j.Notes, text)
+	}
 }
 
 func (j *job) checkDomain(l *libvirt.Libvirt) error {
@@ -128,104 +159,8 @@ func (j *job) checkDomain(l *libvirt.Libvirt) error {
 	return err
 }
 
-// matchDisks decides what happens to each disk of the domain and of the point.
-func (j *job) matchDisks(ctx context.Context, l *libvirt.Libvirt) error {
-	var present []string
-	for _, x := range slices.DeleteFunc(j.domain.storageElements(), isRemovable) {
-		s := storageOf(l, x)
-		present = append(present, s.Name)
-		var err error
-		switch i := slices.IndexFunc(j.point.Disks, func(d Disk) bool { return d.Name == s.Name }); {
-		case s.Unprotectable != "" || slices.Contains(j.target.Exclude, s.Name):
-			err = j.keep(x, s, "it is not protected")
-		case s.Name == vm.NVRAMDisk && i < 0:
-			err = j.keep(x, s, "the recovery point has no UEFI variables")
-		case i < 0:
-			j.detach(ctx, x, s)
-		default:
-			err = j.add(ctx, &disk{Disk: j.point.Disks[i], element: x, storage: s, action: api.RestoreOverwrite})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for _, d := range j.point.Disks {
-		switch {
-		case slices.Contains(present, d.Name):
-		case slices.Contains(j.target.Exclude, d.Name):
-			j.note("disk %s is left out, because it is no longer protected", d.Name)
-		case d.Name == vm.NVRAMDisk:
-			j.note("the UEFI variables are left out, because the VM's firmware does not use them")
-		default:
-			if err := j.attach(ctx, l, d); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (j *job) keep(x *virt.Node, s vm.Storage, why string) error {
-	if slices.Contains(j.domain.guarded, x) {
-		return j.refuse(s, fmt.Errorf("an earlier restore may have left it half-written, but %s", why))
-	}
-	j.Disks = append(j.Disks, api.RestoredDisk{Name: s.Name, Action: api.RestoreKeep, Image: s.Path, Format: s.Format})
-	j.note("disk %s keeps its present content, because %s", s.Name, why)
-	return nil
-}
-
 func (j *job) refuse(s vm.Storage, why error) error {
 	return fmt.Errorf("%w: disk %s of VM %s cannot be restored: %w", api.ErrConflict, s.Name, j.Domain, why)
 }
 
 const copyAdvice = "to restore the VM to new images instead, use: weir restore MACHINE --at POINT --as NAME"
-
-// add examines the image of a disk, and adds the disk to the job.
-func (j *job) add(ctx context.Context, d *disk) error {
-	s, size := d.storage, d.Volume.GetSize()
-	if s.Opaque != "" || !filepath.IsAbs(s.Path) {
-		return api.Advise(j.refuse(s, errors.New(cmp.Or(s.Opaque, "it is not a local file or device"))), copyAdvice)
-	}
-	if was := int(d.Volume.GetBlockSize()); s.BlockSize != was {
-		return api.Advise(j.refuse(s, fmt.Errorf("it has sectors of %d bytes, but had sectors of %d", s.BlockSize, was)), copyAdvice)
-	}
-	if err := j.examine(ctx, d); err != nil {
-		return err
-	}
-	d.newSize = size
-	switch {
-	case d.action == api.RestoreCreate || d.chain.Size == size:
-	case d.Name == vm.NVRAMDisk:
-		return j.keep(d.element, s, "the UEFI variables of the recovery point belong to another firmware")
-	case s.Format == "qcow2" || s.Format == "raw" && !isDevice(s.Path):
-	case d.chain.Size > size:
-		d.newSize = d.chain.Size
-		j.note("%s cannot be shrunk, so only its first %s are restored", s.Path, humanize.IBytes(uint64(size)))
-	default:
-		return api.Advise(j.refuse(s, fmt.Errorf("%s has %d bytes, but needs %d", s.Path, d.chain.Size, size)), "enlarge it, and try again")
-	}
-	j.disks = append(j.disks, d)
-	j.Disks = append(j.Disks, api.RestoredDisk{Name: d.Name, Action: d.action, Image: s.Path, Format: s.Format, Size: d.newSize, SizeBefore: d.chain.Size})
-	return nil
-}
-
-// examine sets the chain and the stamp of d, or marks it for creation.
-func (j *job) examine(ctx context.Context, d *disk) (err error) {
-	s := d.storage
-	if _, err := os.Lstat(s.Path); errors.Is(err, os.ErrNotExist) && d.element.Attr("type") != "block" {
-		d.action, d.chain = api.RestoreCreate, vm.Chain{Own: []string{s.Path}}
-		d.element.Remove(d.element.Find("backingStore"))
-		return nil
-	}
-	d.chain, err = s.Chain(ctx)
-	if err != nil {
-		return api.Advise(j.refuse(s, err), "if the image is damaged or has lost its backing file, rename it and try again; the restore then creates a new one")
-	}
-	if !j.Running && !(j.preview && j.Guarded) {
-		d.stamp, err = stampOf(ctx, d.chain)
-	}
-	if err != nil {
-		return j.refuse(s, err)
-	}
-	return nil
-}

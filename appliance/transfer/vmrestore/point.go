@@ -80,6 +80,12 @@ type Target struct {
 	Directory string   `json:"directory,omitempty"` // for new images; by default that of the first disk, or else libvirt's pool "default"
 	Exclude   []string `json:"exclude,omitempty"`   // the disks that are left as they are
 	CopyOf    string   `json:"copy_of,omitempty"`   // UUID of the original, if the domain is a copy beside it
+	Scratch   string   `json:"scratch,omitempty"`   // the directory in which QEMU may create sockets
+	Only      []string `json:"only,omitempty"`      // if set, the disks of the point to restore; all other disks are left as they are
+
+	// In a failback, every disk of the point gets a place, and only the Saved images and those that have the guard are overwritten.
+	Failback bool     `json:"-"`
+	Saved    []string `json:"-"` // Plan.Images for the point that was passed to SaveDifferences
 
 	Confirmed string `json:"confirmed,omitempty"` // the Plan.Confirmation that an administrator has accepted
 }

@@ -29,6 +29,7 @@ type Saved struct {
 // changes neither the domain nor an existing file. progress may be nil.
 func SaveDifferences(ctx context.Context, t Target, p Point, suffix string, progress func(api.Progress)) (all []Saved, err error) {
 	j, err := newJob(ctx, t, p)
+	defer j.close()
 	switch {
 	case err != nil:
 		return nil, err
@@ -57,8 +58,8 @@ func SaveDifferences(ctx context.Context, t Target, p Point, suffix string, prog
 }
 
 func (j *job) save(ctx context.Context, d *disk, suffix string, progress progressFunc) (s Saved, err error) {
-	dir, name := filepath.Split(d.storage.Path + "." + suffix)
-	if isDevice(d.storage.Path) {
+	dir, name := filepath.Split(d.storage.Place() + "." + suffix)
+	if !d.isPlainFile() {
 		err = j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) (err error) {
 			dir, err = j.directory(l)
 			return err
@@ -73,7 +74,7 @@ func (j *job) save(ctx context.Context, d *disk, suffix string, progress progres
 	s = Saved{Disk: d.Name, Volume: d.Volume.GetName(), File: unusedPath(dir, name, ".qcow2")}
 	s.Base = s.File + ".base"
 	err = createImage(ctx, vm.Storage{Path: s.File, Format: "qcow2"}, d.chain.Size, func(overlay vm.Storage) (err error) {
-		s.Bytes, err = d.copyDifferences(ctx, overlay, progress)
+		s.Bytes, err = j.copyDifferences(ctx, d, overlay, progress)
 		return err
 	}, "-o", fmt.Sprint("cluster_size=", overlayCluster), "-u", "-F", "raw", "-b", "./"+filepath.Base(s.Base))
 	return s, err
@@ -83,12 +84,11 @@ func (j *job) save(ctx context.Context, d *disk, suffix string, progress progres
 const overlayCluster = 4 * leaf.BlockSize
 
 // copyDifferences copies the clusters that differ from the point, and the data beyond its end.
-func (d *disk) copyDifferences(ctx context.Context, overlay vm.Storage, progress progressFunc) (copied int64, err error) {
-	from, err := openImage(ctx, d.storage, reading)
+func (j *job) copyDifferences(ctx context.Context, d *disk, overlay vm.Storage, progress progressFunc) (copied int64, err error) {
+	from, err := j.read(ctx, d)
 	if err != nil {
 		return 0, err
 	}
-	defer from.Close()
 	to, err := openImage(ctx, overlay, writingOverlay)
 	if err != nil {
 		return 0, err

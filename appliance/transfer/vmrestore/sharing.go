@@ -16,24 +16,32 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-const accessAdvice = "to check the gateway's access to images, run: weir doctor"
-
 // user is a drive of some domain.
 type user struct {
 	domain string
 	vm.Storage
 }
 
-// checkWritable returns an error unless this process may write the images of the disks, and no other drive depends on them.
+// checkWritable returns an error unless the images of the disks can be written, and no other drive depends on them.
 func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 	if len(disks) == 0 {
 		return nil
 	}
 	written := map[fileID]*disk{}
 	for _, d := range disks {
-		for _, path := range d.chain.Own {
+		for _, path := range append([]string{d.storage.Place()}, d.chain.Own...) {
 			written[identify(path)] = d
-			if err := j.checkAccess(d, path); err != nil {
+			if err := j.checkUnmounted(d, path); err != nil {
+				return err
+			}
+		}
+		for _, x := range j.domain.storageElements() {
+			if s := vm.StorageOf(x); x != d.element && s.Source == d.storage.Source {
+				return api.Advise(j.refuse(d.storage, fmt.Errorf("its disk %s also depends on %s", s.Name, s.Place())), copyAdvice)
+			}
+		}
+		if d.action == api.RestoreCreate {
+			if err := j.checkCreatable(ctx, d); err != nil {
 				return err
 			}
 		}
@@ -43,31 +51,25 @@ func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 		return fmt.Errorf("listing the disks of the other VMs: %w", err)
 	}
 	for _, u := range users {
-		files, err := u.files(ctx)
-		if err != nil {
-			return err
-		}
-		for _, path := range files {
-			if d := written[identify(path)]; d != nil && (u.domain != j.Domain || u.Name != d.Name) {
+		for _, path := range j.filesOf(ctx, u) {
+			if d := written[identify(path)]; d != nil && (u.domain != j.Domain || u.Source != d.storage.Source) {
 				return api.Advise(j.refuse(d.storage, fmt.Errorf("disk %s of VM %s also depends on %s", u.Name, u.domain, path)), copyAdvice)
 			}
 		}
 	}
-	return nil
+	return ctx.Err()
 }
 
-func (j *job) checkAccess(d *disk, path string) error {
-	if d.action == api.RestoreCreate {
-		path = filepath.Dir(path)
-	}
-	if err := unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS); err != nil {
-		return api.Advise(j.refuse(d.storage, fmt.Errorf("the gateway cannot write to %s: %w", path, err)), accessAdvice)
-	}
-	if !isDevice(path) {
+// checkUnmounted returns an error for a device that this host's kernel uses. QEMU would open it regardless.
+func (j *job) checkUnmounted(d *disk, path string) error {
+	if !vm.IsDevice(path) {
 		return nil
 	}
 	f, err := os.OpenFile(path, os.O_EXCL, 0)
-	if err != nil {
+	if errors.Is(err, os.ErrPermission) {
+		j.note("the gateway may not open %s; make sure that this host has not mounted it", path)
+		return nil
+	} else if err != nil {
 		return api.Advise(j.refuse(d.storage, err), "unmount the device on this host, and deactivate any volume group or array on it")
 	}
 	return f.Close()
@@ -77,7 +79,7 @@ func (j *job) checkAccess(d *disk, path string) error {
 func (j *job) users(ctx context.Context) (users []user, err error) {
 	err = j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) error {
 		handles, _, err := l.ConnectListAllDomains(1, 0)
-		for _, h := range handles {
+		for _, h := range slices.DeleteFunc(handles, func(h libvirt.Domain) bool { return vm.IsDiskServer(h.Name) }) {
 			first := len(users)
 			for _, flags := range []libvirt.DomainXMLFlags{0, libvirt.DomainXMLInactive} {
 				d, err := readDefinition(l, h, flags)
@@ -86,7 +88,7 @@ func (j *job) users(ctx context.Context) (users []user, err error) {
 				}
 				for _, x := range d.storageElements() {
 					s := storageOf(l, x)
-					if s.Path != "" && !slices.ContainsFunc(users[first:], func(u user) bool { return u.Name == s.Name && u.Path == s.Path }) {
+					if s.Source != "" && !slices.ContainsFunc(users[first:], func(u user) bool { return u.Name == s.Name && u.Source == s.Source }) {
 						users = append(users, user{h.Name, s})
 					}
 				}
@@ -97,21 +99,20 @@ func (j *job) users(ctx context.Context) (users []user, err error) {
 	return users, err
 }
 
-// files returns the files on which a drive depends. Behind a missing or damaged image, only those in its definition count.
-func (u user) files(ctx context.Context) ([]string, error) {
+// filesOf returns the files on which a drive depends. Behind an image that cannot be read, only those in its definition count.
+func (j *job) filesOf(ctx context.Context, u user) []string {
 	if u.Format == "raw" {
-		return []string{u.Path}, nil
+		return []string{u.Place()}
 	}
-	chain, err := u.Chain(ctx)
-	files := slices.Concat(chain.Own, chain.Backing)
+	h := j.chainOf(ctx, u.Storage)
+	files := slices.Concat([]string{u.Place()}, h.Own, h.Backing)
 	denied := func(path string) bool {
 		return errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.R_OK, unix.AT_EACCESS), os.ErrPermission)
 	}
-	if i := slices.IndexFunc(files, denied); err != nil && i >= 0 {
-		return nil, api.Advise(fmt.Errorf("%w: the gateway may not read %s, so it is unknown whether VM %s depends on an image that would be restored",
-			api.ErrConflict, files[i], u.domain), accessAdvice)
+	if i := slices.IndexFunc(files, denied); i >= 0 && u.domain != j.Domain {
+		j.note("the gateway may not read %s; make sure that VM %s is not a linked clone of VM %s", files[i], u.domain, j.Domain)
 	}
-	return files, ctx.Err()
+	return files
 }
 
 // fileID is equal for all names of a file or device.

@@ -3,16 +3,13 @@ package vmrestore
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
-
-	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blocksync"
@@ -27,6 +24,10 @@ type Options struct {
 	Since Result
 	// Stamp is a Plan.Stamp. Sync refuses a domain without the guard whose images were written since.
 	Stamp string
+	// Session keeps the disks open for the next Sync. Without it, a network disk is compared in full each time.
+	Session *Session
+	// Recheck compares devices and network disks in full, because a write by another host leaves no trace on this one.
+	Recheck bool
 	// Salvage accepts zeroes in place of lost blocks.
 	Salvage  bool
 	Progress func(api.Progress)
@@ -60,59 +61,86 @@ func (f progressFunc) report(verb string, d *disk, done, total int64) {
 // Sync makes the disks of a domain equal to a point. On success they are verified and on stable storage, and the domain has the guard.
 // After an error, the domain either has the guard or is unchanged.
 func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
-	j, err := newJob(ctx, t, p)
-	if err != nil {
+	if opt.Session == nil {
+		opt.Session = &Session{}
+		defer opt.Session.Close()
+	}
+	opt.Session.mu.Lock()
+	defer opt.Session.mu.Unlock()
+	j := &job{target: t, point: p, session: opt.Session, since: opt.Since}
+	defer j.close()
+	if err := j.plan(ctx); err != nil {
 		return Result{}, err
 	}
 	if j.Running || !j.Guarded && opt.Stamp != "" && opt.Stamp != j.Stamp {
 		return Result{}, j.changedError()
 	}
-	if err := j.checkConfirmed(); err != nil {
+	unguard, err := j.guardUnstamped(ctx)
+	if err != nil {
 		return Result{}, err
 	}
-	var changing []*disk
-	for _, d := range j.disks {
-		near, closeNear := j.nearOf(ctx, d)
-		defer closeNear()
-		if err := j.compare(ctx, d, near, opt); err != nil {
-			return Result{}, fmt.Errorf("comparing disk %s: %w", d.Name, err)
-		}
-		if !d.source.Equal(d.difference) || d.chain.Size != d.newSize {
-			changing = append(changing, d)
-		}
+	changing, err := j.compareDisks(ctx, opt)
+	if err == nil {
+		err = j.check(ctx, changing, opt)
 	}
-	if err := j.check(ctx, changing, opt); err != nil {
-		return Result{}, err
-	}
-	if err := j.preparePlatform(opt); err != nil {
-		return Result{}, err
+	if err != nil {
+		return Result{}, cmp.Or(unguard(), err)
 	}
 	if err := j.guard(ctx); err != nil {
 		return Result{}, err
 	}
-	if err := j.writeTPM(); err != nil {
-		return Result{}, fmt.Errorf("restoring the TPM: %w", err)
-	}
 	for _, d := range changing {
-		if err := d.write(ctx, opt.Progress); err != nil {
-			return Result{}, fmt.Errorf("restoring disk %s to %s: %w", d.Name, d.storage.Path, err)
+		if err := j.write(ctx, d, opt.Progress); err != nil {
+			return Result{}, fmt.Errorf("restoring disk %s to %s: %w", d.Name, d.storage.Place(), cmp.Or(ctx.Err(), err))
 		}
 	}
 	return j.finish(ctx, opt)
 }
 
+// compareDisks returns the disks that differ from the point.
+func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, _ error) {
+	for _, d := range j.disks {
+		if d.unstamped() && !d.readOnly() { // the next Sync relies on the session, even if nothing is written
+			if err := j.openWriter(ctx, d, 0); err != nil {
+				return nil, err
+			}
+		}
+		if err := j.compare(ctx, d, j.nearOf(ctx, d), opt); err != nil {
+			return nil, fmt.Errorf("comparing disk %s: %w", d.Name, cmp.Or(ctx.Err(), err))
+		}
+		if d.source.Equal(d.difference) && d.chain.Size == d.newSize {
+			continue
+		}
+		if d.action == api.RestoreAttach && d.unstamped() && !j.target.Failback {
+			return nil, api.Advise(j.refuse(d.storage, fmt.Errorf("%s differs from the point, and may have been put to another use since a restore detached it", d.storage.Place())),
+				"to have it saved and overwritten, attach it to the VM, and try again")
+		}
+		changing = append(changing, d)
+	}
+	return changing, nil
+}
+
+// unstamped reports whether d has an image on which a write leaves no trace.
+func (d *disk) unstamped() bool { return d.stamp == "" && d.action != api.RestoreCreate }
+
 func (j *job) changedError() error {
 	return api.Advise(fmt.Errorf("%w: VM %s is running, or was started or changed after the restore had begun", api.ErrConflict, j.Domain), "shut it down, and try again")
 }
 
-// nearOf returns the local content for a disk, or nil. A copy gets that of the original's image.
-func (j *job) nearOf(ctx context.Context, d *disk) (near blocksync.Reader, closeNear func()) {
-	if j.target.CopyOf != "" {
-		if original, err := OpenDisk(ctx, Target{Libvirt: j.target.Libvirt, UUID: j.target.CopyOf}, d.Name); err == nil {
-			return Fallback{d.Near, original}, original.Close
-		}
+// nearOf returns the local content for a disk, or nil. That includes the image of a copy's original, and a damaged image.
+func (j *job) nearOf(ctx context.Context, d *disk) blocksync.Reader {
+	var other *Image // nil after an error, because the provider has the content too
+	switch {
+	case d.damaged.Path != "":
+		other, _ = openImage(ctx, d.damaged, reading)
+	case j.target.CopyOf != "":
+		other, _ = OpenDisk(ctx, Target{Libvirt: j.target.Libvirt, UUID: j.target.CopyOf}, d.Name)
 	}
-	return d.Near, func() {}
+	if other == nil {
+		return d.Near
+	}
+	j.cleanups = append(j.cleanups, other.Close)
+	return Fallback{d.Near, other}
 }
 
 // Fallback is local content that comes from Second wherever First is nil or fails.
@@ -127,20 +155,25 @@ func (f Fallback) ReadAt(p []byte, off int64) error {
 }
 
 // holds reports whether the image is as the Sync with the result r has left it.
-func (d *disk) holds(r Result) bool { return d.stamp != "" && r.Images[d.Name].Stamp == d.stamp }
+func (d *disk) holds(r Result) bool {
+	stamp := d.stamp
+	if d.writer != nil {
+		stamp = d.writer.mark
+	}
+	return stamp != "" && r.Images[d.Name].Stamp == stamp
+}
 
 // compare sets the source and the difference of d.
 func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt Options) (err error) {
 	d.source, err = blocksync.NewSource(j.point.Conn, j.point.ID, d.Volume, near)
-	image := &Image{}
-	if err == nil && d.action != api.RestoreCreate {
-		image, err = openImage(ctx, d.storage, reading)
-	}
 	if err != nil {
 		return err
 	}
-	defer image.Close()
-	if !d.holds(opt.Since) {
+	image, err := j.read(ctx, d)
+	if err != nil {
+		return err
+	}
+	if !d.holds(opt.Since) || opt.Recheck && (!d.isFile() || d.unstamped()) {
 		return d.compareAll(ctx, image, opt.Progress)
 	}
 	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), opt.Since.Images[d.Name].State)
@@ -174,7 +207,7 @@ func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
 	// Reading the images of all other domains takes long, so a Sync that continues another relies on its result.
 	var unchecked []*disk
 	for _, d := range j.disks {
-		if readOnly := d.element.Find("readonly") != nil; readOnly && slices.Contains(changing, d) || !readOnly && !(j.Guarded && d.holds(opt.Since)) {
+		if readOnly := d.readOnly(); readOnly && slices.Contains(changing, d) || !readOnly && !(j.Guarded && d.holds(opt.Since)) {
 			unchecked = append(unchecked, d)
 		}
 	}
@@ -196,61 +229,23 @@ func (opt Options) checkLost(lost api.VolumeRanges) error {
 		"choose another point, or accept zeroes in these places with --salvage; to try a repair first, run: weir scrub")
 }
 
-// guard defines the domain with its new disks and the guard, and makes sure that it has not been used since the comparison began.
-func (j *job) guard(ctx context.Context) error {
-	for _, d := range j.disks {
-		if d.Name != vm.NVRAMDisk {
-			setGuard(d.element, vm.GuardSuffix)
-		}
-	}
-	return j.target.withDomain(ctx, func(l *libvirt.Libvirt, before domain) error {
-		if before.running() || before.text != j.domain.text {
-			return j.changedError()
-		}
-		if err := define(l, j.domain.root.String()); err != nil {
-			return err
-		}
-		after, err := readDomain(l, j.target.UUID)
-		if err != nil {
-			return err
-		}
-		if !j.Missing && (after.running() || j.checkUnwritten(ctx) != nil) {
-			return cmp.Or(define(l, before.text), j.changedError())
-		}
-		// A saved image has its own definition, which lacks the guard.
-		if saved, err := l.DomainHasManagedSaveImage(after.handle, 0); err != nil || saved == 0 {
-			return err
-		}
-		return cmp.Or(l.DomainManagedSaveRemove(after.handle, 0), define(l, after.text)) // the definition commits the removal
-	})
-}
-
-// checkUnwritten returns an error if an image was written since the job was planned.
-func (j *job) checkUnwritten(ctx context.Context) error {
-	for _, d := range j.disks {
-		if stamp, _ := stampOf(ctx, d.chain); stamp != d.stamp { // a missing image has none
-			return j.changedError()
-		}
-	}
-	return nil
-}
-
 // write gives the image the size and the content of the point.
-func (d *disk) write(ctx context.Context, progress progressFunc) (err error) {
-	switch s := d.storage; {
-	case d.action == api.RestoreCreate:
-		err = createImage(ctx, s, d.newSize, func(vm.Storage) error { return nil })
-	case d.chain.Size != d.newSize: // it must not be cut short
-		_, err = vm.QEMUImg(context.WithoutCancel(ctx), "resize", "--shrink", "-f", s.Format, s.Path, strconv.FormatInt(d.newSize, 10))
+func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err error) {
+	var resize int64
+	if d.action == api.RestoreCreate {
+		err = j.create(ctx, d)
+	}
+	if d.chain.Size != d.newSize && d.resizable() { // libvirt rounds the size of a new volume up
+		resize = d.newSize
+	}
+	if err == nil {
+		err = j.openWriter(ctx, d, resize)
 	}
 	if err != nil {
 		return err
 	}
-	image, err := openImage(ctx, d.storage, writing)
-	if err != nil {
-		return err
-	}
-	defer image.Close()
+	d.writer.mark = ""
+	image := d.writer.Image
 	// The comparison has taken the added part for zeroes, and may have relied on an earlier Sync.
 	if image.isZero(d.chain.Size, d.newSize) {
 		if err := d.apply(ctx, image, progress); !errors.Is(err, blocksync.ErrMismatch) {
@@ -287,9 +282,10 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 				return Result{}, err
 			}
 		}
-		stamp, err := stampOf(ctx, d.chain)
-		if err != nil {
-			return Result{}, err
+		stamp := stampOf(d.chain)
+		if w := d.writer; w != nil {
+			w.chain, w.stamp, w.mark = d.chain, stamp, cmp.Or(stamp, rand.Text())
+			w.chain.Size, stamp = w.size, w.mark
 		}
 		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
@@ -302,9 +298,12 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 	return r, opt.checkLost(r.Lost)
 }
 
+// syncFile syncs a file or a directory. It skips one that a file server denies to this process, because closing it there has synced it.
 func syncFile(path string) error {
 	f, err := os.Open(path)
-	if err != nil {
+	if errors.Is(err, os.ErrPermission) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	return errors.Join(f.Sync(), f.Close())

@@ -1,0 +1,119 @@
+package vmrestore
+
+import (
+	"context"
+	"sync"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect/vm"
+)
+
+// Session keeps the disks of one domain open from one Sync to the next. That saves the starts of QEMU, and it is the only sign that a
+// disk without a stamp is as the last Sync has left it. The zero value is ready for use, and so is a Session after Close.
+type Session struct {
+	mu      sync.Mutex         // held during a Sync
+	writers map[string]*writer // by vm.Storage.Source
+}
+
+// writer is a disk that is open for writing.
+type writer struct {
+	*Image
+	// As of the end of the last Sync:
+	chain vm.Chain
+	stamp string // of the chain
+	mark  string // ImageState.Stamp; empty once a write has begun
+}
+
+// Close closes the disks. It waits for a Sync that is in progress.
+func (s *Session) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for source := range s.writers {
+		s.drop(source)
+	}
+}
+
+func (s *Session) drop(source string) {
+	if w := s.writers[source]; w != nil {
+		w.Close()
+		delete(s.writers, source)
+	}
+}
+
+// resumeSession closes the disks that may have changed since the last Sync, and ends the servers that a crash has left.
+func (j *job) resumeSession(ctx context.Context, l *libvirt.Libvirt) error {
+	var keep []*vm.DiskServer
+	for source, w := range j.session.writers {
+		j.interruptWith(ctx, w.Image)
+		if j.Guarded && w.mark != "" && w.Flush() == nil && w.stamp == stampOf(w.chain) {
+			keep = append(keep, w.server)
+		} else {
+			j.session.drop(source)
+		}
+	}
+	return vm.EndDiskServers(l, j.target.UUID, keep...)
+}
+
+// interruptWith makes the requests to an image fail if ctx ends before the job.
+func (j *job) interruptWith(ctx context.Context, m *Image) {
+	stop := context.AfterFunc(ctx, func() { _ = m.nbd.Close() })
+	j.cleanups = append(j.cleanups, func() { stop() })
+}
+
+// read returns the present content of a disk. The job closes it.
+func (j *job) read(ctx context.Context, d *disk) (_ *Image, err error) {
+	switch {
+	case d.writer != nil:
+		return d.writer.Image, nil
+	case d.action == api.RestoreCreate:
+		return &Image{}, nil
+	case d.reader != nil:
+		return d.reader, nil
+	case d.direct:
+		d.reader, err = openImage(ctx, d.storage, reading)
+	default:
+		d.reader, err = j.target.openImage(ctx, d.storage, vm.Reading, 0)
+	}
+	if err == nil {
+		j.interruptWith(ctx, d.reader)
+		j.cleanups = append(j.cleanups, d.closeReader)
+	}
+	return d.reader, err
+}
+
+func (d *disk) closeReader() {
+	if d.reader != nil {
+		d.reader.Close()
+		d.reader = nil
+	}
+}
+
+// openWriter sets d.writer. Unless size is 0, it resizes the disk.
+func (j *job) openWriter(ctx context.Context, d *disk, size int64) error {
+	if d.writer != nil && size == 0 {
+		return nil
+	}
+	d.closeReader()
+	j.session.drop(d.storage.Source) // QEMU does not resize a disk that it exports
+	image, err := j.target.openImage(ctx, d.storage, vm.Writing, size)
+	if err != nil {
+		return err
+	}
+	j.interruptWith(ctx, image)
+	if j.session.writers == nil {
+		j.session.writers = map[string]*writer{}
+	}
+	d.writer = &writer{Image: image}
+	j.session.writers[d.storage.Source] = d.writer
+	return nil
+}
+
+// close closes all images except for those of the session.
+func (j *job) close() {
+	for _, cleanup := range j.cleanups {
+		cleanup()
+	}
+	j.cleanups = nil
+}
