@@ -122,6 +122,9 @@ func (j *job) plan(ctx context.Context) error {
 		if len(j.models) == 0 {
 			j.models = diskid.Elements(j.domain.root)
 		}
+		if err := j.matchPlatform(ctx, l); err != nil {
+			return err
+		}
 		return j.matchDisks(ctx, l)
 	})
 	if err != nil {

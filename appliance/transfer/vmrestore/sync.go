@@ -75,6 +75,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if j.Running || !j.Guarded && opt.Stamp != "" && opt.Stamp != j.Stamp {
 		return Result{}, j.changedError()
 	}
+	if err := j.checkConfirmed(); err != nil {
+		return Result{}, err
+	}
 	unguard, err := j.guardUnstamped(ctx)
 	if err != nil {
 		return Result{}, err
@@ -82,6 +85,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	changing, err := j.compareDisks(ctx, opt)
 	if err == nil {
 		err = j.check(ctx, changing, opt)
+	}
+	if err == nil {
+		err = j.preparePlatform(opt)
 	}
 	if err != nil {
 		return Result{}, cmp.Or(unguard(), err)
@@ -93,6 +99,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 		if err := j.write(ctx, d, opt.Progress); err != nil {
 			return Result{}, fmt.Errorf("restoring disk %s to %s: %w", d.Name, d.storage.Place(), cmp.Or(ctx.Err(), err))
 		}
+	}
+	if err := j.writeTPM(); err != nil {
+		return Result{}, fmt.Errorf("restoring the TPM: %w", err)
 	}
 	return j.finish(ctx, opt)
 }
