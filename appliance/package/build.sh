@@ -60,7 +60,7 @@ Maintainer: $maintainer
 Installed-Size: $(du -sk --exclude=DEBIAN "$tree" | cut -f1)
 Depends: adduser | systemd
 Recommends: qemu-utils
-Suggests: libvirt-daemon-system, nbd-client
+Suggests: libvirt-daemon-system, nbd-client, swtpm-tools
 Section: admin
 Priority: optional
 Homepage: https://github.com/weirstor/weir

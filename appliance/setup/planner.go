@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/machine/selinux"
 	"github.com/weirstor/weir/appliance/setup/service"
 )
 
@@ -135,8 +136,11 @@ func (p *planner) save(s *settings) error {
 	return nil
 }
 
-// allowSockets adds the rules even if AppArmor is turned off, because it may be turned on later.
+// allowSockets lets a confined QEMU use the sockets. It adds the rules of AppArmor even if that is turned off, because it may be turned on later.
 func (p *planner) allowSockets() error {
+	if selinux.Enabled() {
+		return p.labelSockets()
+	}
 	if _, err := os.Stat(appArmorProfile); err != nil {
 		return nil
 	}

@@ -257,6 +257,7 @@ func (p *planner) configureNode() error {
 		p.directory(filepath.Dir(cloneSocket), service.Account{UID: p.user.UID, GID: p.qemu.GID}, os.ModeSetgid|0o750, "the socket through which QEMU reads clones")
 		p.sockets, writable = append(p.sockets, cloneSocket), append(writable, filepath.Dir(cloneSocket))
 	}
+	p.platformDirectories()
 	var lines []string
 	for _, dir := range writable {
 		lines = append(lines, fmt.Sprintf("ReadWritePaths=%q", "-"+dir))

@@ -13,7 +13,8 @@ import (
 )
 
 // removal lists the commands that remove the machine from its gateway.
-var removal = []string{"protect stop web", "volume delete web-hda --yes", "volume delete web-hdb --yes", "volume delete web-nvram --yes", "group delete web --yes"}
+var removal = []string{"protect stop web", "volume delete web-hda --yes", "volume delete web-hdb --yes", "volume delete web-nvram --yes", "volume delete web-uefi --yes",
+	"group delete web --yes"}
 
 // conflicts expects each command to be refused with the text, and returns the commands that the last refusal advises.
 func (s *site) conflicts(text string, commands ...string) (advice []string) {

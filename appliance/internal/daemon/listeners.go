@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon/systemd"
+	"github.com/weirstor/weir/appliance/machine/selinux"
 )
 
 // TakeSockets takes over the sockets that the service manager has passed to the process.
@@ -118,7 +119,7 @@ func listenUnix(name, path string) (net.Listener, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	l, err := net.Listen("unix", path)
+	l, err := selinux.Listen(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}

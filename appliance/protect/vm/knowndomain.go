@@ -26,6 +26,7 @@ func KnownDomain(dir string) string {
 }
 
 func recordDomain(files durable.Files, dir, stored string) error {
+	_, _ = domainFile(dir).Load(files, func(string) {}) // this repairs one damaged copy, and the write below repairs both
 	if stored == "" || stored == KnownDomain(dir) {
 		return nil
 	}

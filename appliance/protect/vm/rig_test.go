@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/platform"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
@@ -129,6 +130,7 @@ func (r *rig) round(compared ...string) {
 	r.t.Helper()
 	r.must(r.try())
 	delete(r.compared, nvramName)
+	delete(r.compared, platform.CodeName)
 	for _, name := range compared {
 		if !r.compared[name] {
 			r.t.Errorf("round %d did not compare disk %s", r.rounds, name)
