@@ -35,7 +35,8 @@ var directWriters = map[string][]string{
 		"intercept/imagesize.go", "intercept/restore.go", "appliance/internal/volumes/writers.go", "replicate/restore.go"},
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
 		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/transfer/vmrestore",
-		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd"},
+		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd",
+		"appliance/machine/platform", "appliance/machine/selinux"},
 	"write only at a provider node": {
 		"appliance/internal/node", "appliance/internal/ops/failbacks/recycle.go", "appliance/internal/ops/failover", "appliance/internal/ops/plans"},
 	"write only in weir up, or before a gateway starts": {
