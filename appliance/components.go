@@ -80,7 +80,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.selfReport = group.NewSelfReport(groups)
 	c.OnPoll(groups.RememberStandbyDisks)
 
-	s.pins = cluster.NewPinner(p, c, func(pin ident.UUID) bool { return s.clones.Needs(pin) })
+	s.pins = cluster.NewPinner(p, c, func(pin ident.UUID) bool { return s.clones.Needs(pin) || s.restores.NeedsPin(pin) })
 	s.clones = clones.New(p, c, groups, s.pins)
 	s.frontends = frontend.New(p, groups, s.clones)
 	s.clones.SetHosts(s.frontends)

@@ -37,7 +37,7 @@ type MachineStatus struct {
 	Next     string       `json:"next,omitempty" doc:"the next command"`
 	NextAt   string       `json:"next_at,omitempty" doc:"where to run it, such as: gateway gw1"`
 
-	Operation string `json:"operation,omitempty" enum:"restore,failback,adoption" doc:"in progress or interrupted; a node knows only of a failback"`
+	Operation string `json:"operation,omitempty" enum:"restore,failback,adoption" doc:"in progress or interrupted; a node does not know of an adoption"`
 
 	Home   MachinePlace   `json:"home"`
 	Live   MachinePlace   `json:"live" doc:"the one place where it may run"`

@@ -31,6 +31,25 @@ func mayFollow(s *meta.State, g meta.Group, gateway string) bool {
 	return isPeer(s, g, gateway) && s.MachineRecord(g.ID).GetLive() == nil && !s.HasNoWriter(g.ID) && SameSite(s, g.GatewayName, gateway)
 }
 
+// mayPreview is like hasOwned, and also admits a peer that may take the group over now. The dry run of its restore needs the list of
+// points, their definitions and their sizes, but not their content.
+func mayPreview(o object) check {
+	return func(s *meta.State, c Call) error {
+		refusal := hasOwned(o)(s, c)
+		groups, _ := o(s, c) // refusal has the error
+		if refusal == nil || len(groups) != 1 {
+			return refusal
+		}
+		switch g, err := findGroup(s, groups[0]); {
+		case err != nil || !mayFollow(s, g, c.Caller.Name):
+			return refusal
+		case staysWithHolder(s, g, c):
+			return &Taken{g.GatewayName, refusal}
+		}
+		return nil
+	}
+}
+
 // mayChangeMachine lets a gateway change only the parts of a record that it is responsible for.
 func mayChangeMachine(s *meta.State, c Call) error {
 	r, name := c.Request.(*rpc.ChangeMachineRequest), c.Caller.Name

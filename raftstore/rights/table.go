@@ -80,9 +80,9 @@ var Methods = map[string]Method{
 	"Provider/ChangeMachine": {everybody, mayChangeMachine, WhenChanged},
 	"Provider/ChangeHost":    {everybody, mayChangeHost, WhenChanged},
 
-	"Provider/Points":       {everybody, hasOwned(theGroupIfAny), Never},
+	"Provider/Points":       {everybody, mayPreview(theGroupIfAny), Never},
 	"Provider/ReadPoint":    {everybody, hasOwned(thePoint), Never},
-	"Provider/PointExtents": {everybody, hasOwned(thePoint), Never},
+	"Provider/PointExtents": {everybody, mayPreview(thePoint), Never},
 	"Provider/Leaves":       {everybody, hasOwned(thePoint), Never},
 	"Provider/WaitPoint":    {everybody, hasOwned(thePoint), Never},
 	"Provider/ExplainPoint": {everybody, hasOwned(bothPoints), Never},
@@ -99,7 +99,7 @@ var Methods = map[string]Method{
 	"Points/SetQuota":       {everybody, owns(theGroup), AtLeader},
 	"Points/Rule":           {everybody, hasOwned(theGroup), Never},
 	"Points/SetMachine":     {everybody, owns(theGroup), AtLeader},
-	"Points/Machine":        {everybody, hasOwned(theGroup), Never},
+	"Points/Machine":        {everybody, mayPreview(theGroup), Never},
 
 	"Points/AddPin":    {everybody, hasOwned(thePin), AtLeader},
 	"Points/RemovePin": {everybody, mayUnpin, AtLeader},

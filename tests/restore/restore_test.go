@@ -103,7 +103,6 @@ func TestOnlyItsGatewayRestoresAMachine(t *testing.T) {
 	s.refused(s.gateway, "leave out --disk", "web", "--at", "good", "--yes", "--disk", "hdb="+s.Images[1])
 
 	s.must(os.Remove(s.Images[1]))
-	s.refused(s.gateway, "--no-undo", "web", "--at", "later", "--yes")
 	s.weir("restore", "web", "--at", "1 second ago", "--dry-run")
 	s.weir("restore", "web", "--at", "later", "--yes", "--no-undo")
 	s.awaitEnd()

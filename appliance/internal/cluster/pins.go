@@ -130,7 +130,7 @@ func (s *Pinner) ReleasePin(ctx context.Context, pin string) error {
 			continue
 		}
 		if s.needed(id) || strings.HasPrefix(p.Note, readingNote) && !s.readers.stale(id, p.Note) {
-			return api.Advise(fmt.Errorf("%w: %s still needs its point", api.ErrConflict, p.Note), "delete the clone, or cancel the job")
+			return api.Advise(fmt.Errorf("%w: %s still needs its point", api.ErrConflict, p.Note), "delete the clone, cancel the job, or finish the restore")
 		}
 		if _, err := s.ForClones().calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true}); err != nil {
 			return apierr.FromCluster(err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -45,4 +46,14 @@ func HalfWrittenAction(m *rpc.MachineRecord) string {
 		words = append(words, "--only", disk)
 	}
 	return api.Step("to make the disks whole, run at gateway "+Writer(m)+" or, if that host is lost, at another gateway of its site", shell.Join(words...))
+}
+
+// GatewayIsDown reports whether the cluster knows that a gateway has stopped or is unreachable.
+func GatewayIsDown(st *rpc.StatusReply, gateway string) bool {
+	for _, g := range st.GetGroups() {
+		if state := contact.State(g.GetContact().GetState()); g.GetGatewayName() == gateway && (state == contact.Online || state == contact.Unknown) {
+			return false
+		}
+	}
+	return st != nil
 }

@@ -72,7 +72,23 @@ func (j *judgement) checkOperation() {
 		j.report(atRisk, api.RuleMachine, op.Text, op.Action)
 	} else if op.Name == api.OperationRestore {
 		j.add(finding{effect: busy, text: op.Text})
+	} else if op.Name != api.OperationFailback && describe.Writer(j.record) != "" {
+		j.checkWriter()
 	}
+}
+
+// checkWriter reports the mark of a gateway that overwrites the machine's disks. A node cannot tell a running restore from one that has
+// failed, so that is only a warning while the gateway is online.
+func (j *judgement) checkWriter() {
+	e := atRisk
+	if j.Group.Gateway != nil && !j.Group.GatewayMissed() {
+		e = doubtful
+	}
+	if op := j.record.GetWriter().GetOperation(); op == api.OperationRestore {
+		j.out.Operation = op
+	}
+	j.add(finding{effect: e, rule: api.RuleMachine, text: describe.HalfWritten(j.record), action: describe.HalfWrittenAction(j.record),
+		nextAt: "gateway " + describe.Writer(j.record) + ", or another one of its site if that host is lost"})
 }
 
 // checkReplication reports whether the group is replicated, or will be once its link works. Otherwise its lag and disks mean nothing.

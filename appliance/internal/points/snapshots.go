@@ -39,6 +39,7 @@ type Groups interface {
 	ByID() map[ident.UUID]*group.Group
 	Find(name string) (*group.Group, error)
 	ID(ctx context.Context, name string) (ident.GroupID, string, error)
+	RestorableID(ctx context.Context, name string) (ident.GroupID, string, error)
 }
 
 // Pinner protects recovery points from retention, and reports who holds a pin.
@@ -76,7 +77,7 @@ func (s *Catalog) SnapshotsBefore(ctx context.Context, group string, before uint
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
-	id, name, err := s.groups.ID(ctx, group)
+	id, name, err := s.groups.RestorableID(ctx, group)
 	if err != nil {
 		return nil, false, err
 	}
@@ -103,7 +104,7 @@ func (s *Catalog) Snapshot(ctx context.Context, group, point string) (api.Snapsh
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
-	id, name, err := s.groups.ID(ctx, group)
+	id, name, err := s.groups.RestorableID(ctx, group)
 	if err != nil {
 		return api.Snapshot{}, err
 	}
@@ -126,7 +127,7 @@ func (s *Catalog) SnapshotAt(ctx context.Context, group string, t time.Time) (ap
 	}
 	lookupCtx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
-	id, name, err := s.groups.ID(lookupCtx, group)
+	id, name, err := s.groups.RestorableID(lookupCtx, group)
 	if err != nil {
 		return api.Snapshot{}, err
 	}

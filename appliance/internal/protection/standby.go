@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/disk"
 )
 
 // standbyRetry is the time between two attempts to add a standby disk.
@@ -50,11 +51,11 @@ func (m *machine) checkStandby(in api.ProtectionStandby) error {
 }
 
 // standbyPath returns the file for the standby disk of v. A volume that replaces another one gets a file of its own, because a failover
-// needs the old file until the new volume is in a recovery point.
+// needs the old file until the new volume is in a recovery point. The node then deletes the old file.
 func (m *machine) standbyPath(s api.ProtectionStandby, v *intercept.Volume) string {
 	had := m.stored.Load().HadStandby
 	if slices.ContainsFunc(m.sys.Predecessors(v), func(id ident.UUID) bool { return slices.Contains(had, id) }) {
-		return filepath.Join(s.Directory, fmt.Sprintf("%s.%.8s.raw", v.Name(), v.ID()))
+		return filepath.Join(s.Directory, v.Name()+disk.ReplacementSuffix(v.ID()))
 	}
 	return filepath.Join(s.Directory, v.Name()+".raw")
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -27,6 +28,8 @@ type Adoption struct {
 	VM api.VMProtect `json:"vm"`
 	// Discard deletes this gateway's outdated copy of the machine even if the cluster lacks some of its rounds.
 	Discard bool `json:"discard,omitempty"`
+	// ForRestore is set by TakeOver.
+	ForRestore bool `json:"for_restore,omitempty"`
 }
 
 // adoption is the stored form of an Adoption that is in progress.
@@ -113,14 +116,22 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 	if err := s.checkAdoptable(g); err != nil {
 		return err
 	}
-	c, err := s.findVM(ctx, in.VM)
+	c, err := s.adoptedVM(ctx, g, in)
 	if err != nil {
 		return err
 	}
 	delete(s.failures, machine)
 	switch a, other := s.adoptions[machine], s.machineOf(c); {
-	case a != nil && a.Group == in.Group && a.UUID == c.UUID, other == machine && s.protects(g):
-		return nil
+	case a != nil && a.Group == in.Group && a.UUID == c.UUID:
+		if !in.ForRestore || a.ForRestore {
+			return nil
+		}
+		a.ForRestore = true // the adoption may be waiting for a VM that is lost
+		return store(s, machine, adoptionName, *a)
+	case other == machine && s.protects(g):
+		if in.ForRestore || !s.protectors[machine].AwaitsRestore {
+			return nil
+		}
 	case a != nil, s.active(machine) != nil && s.protects(g):
 		return fmt.Errorf("%w: this gateway protects another VM as machine %s", api.ErrConflict, machine)
 	case other != "" && other != machine:
@@ -170,6 +181,17 @@ func (s *Service) checkAdoptable(g *rpc.GroupStatus) error {
 	return nil
 }
 
+// adoptedVM returns how to reach the VM of an adoption.
+func (s *Service) adoptedVM(ctx context.Context, g *rpc.GroupStatus, in Adoption) (vm.Config, error) {
+	if !in.ForRestore {
+		c, err := s.findVM(ctx, in.VM)
+		return c, cmp.Or(s.checkWhole(g), err)
+	}
+	c, err := s.configOf(in.VM)
+	c.UUID = g.GetMachine().GetIdentity()
+	return c, err
+}
+
 // findVM validates a request, and returns how to reach its VM.
 func (s *Service) findVM(ctx context.Context, in api.VMProtect) (vm.Config, error) {
 	c, err := s.configOf(in)
@@ -209,7 +231,7 @@ func (s *Service) completeRequest(machine string, in *api.VMProtect, was setting
 // checkVM refuses a VM whose rounds would fail, or would not continue the machine.
 func (s *Service) checkVM(ctx context.Context, g *rpc.GroupStatus, a *adoption) (running bool, err error) {
 	c, err := s.configOf(a.VM)
-	if err != nil {
+	if err != nil || a.ForRestore {
 		return false, err
 	}
 	c.UUID = a.UUID
@@ -291,13 +313,10 @@ func (s *Service) failAdoption(ctx context.Context, machine string, cause error)
 	return err
 }
 
-// endAdoption completes the adoption of a machine whose protector runs. The caller holds mu.
+// endAdoption completes the adoption of a machine whose protector runs, or removes its damaged record. The caller holds mu.
 func (s *Service) endAdoption(machine string) error {
 	a := s.adoptions[machine]
-	if a == nil {
-		return nil
-	}
-	if a.Settings.Standby != nil {
+	if a != nil && a.Settings.Standby != nil {
 		if err := s.protections.InheritStandby(machine, *a.Settings.Standby); err != nil {
 			return err
 		}
@@ -315,8 +334,16 @@ func (s *Service) endAdoption(machine string) error {
 func (s *Service) Adopting(g *group.Group) []gate.Op {
 	var a adoption
 	file := s.file(g.Name, adoptionName)
-	if object, err := file.Read(); err != nil || file.Decode(object, &a) != nil || a.Replace {
+	object, err := file.Read()
+	if err == nil {
+		err = file.Decode(object, &a)
+	}
+	switch {
+	case errors.Is(err, os.ErrNotExist), err == nil && a.Replace:
 		return nil
+	case err != nil:
+		return []gate.Op{{Kind: gate.Adoption, Advice: api.Step("the record of the adoption cannot be read; repeat its command, or give it up",
+			"weir protect stop "+shell.Word(g.Name))}}
 	}
 	return []gate.Op{{Kind: gate.Adoption}}
 }
@@ -329,9 +356,12 @@ func (s *Service) GiveUpAdoption(ctx context.Context, machine string) error {
 		return nil
 	}
 	return s.locked(func() error {
-		a := s.adoptions[g.Name]
-		if err := g.Gate.Check(gate.Op{Kind: gate.StopProtection}); err != nil || a == nil {
+		if err := g.Gate.Check(gate.Op{Kind: gate.StopProtection}); err != nil || s.Adopting(g) == nil {
 			return err
+		}
+		a := cmp.Or(s.adoptions[g.Name], &adoption{Adoption: Adoption{VM: api.VMProtect{Reuse: true}}}) // its record may be damaged
+		if s.adoptions[g.Name] == nil && g.Protector() != nil {
+			return s.endAdoption(g.Name)
 		}
 		if _, err := s.protections.StartProtection(ctx, g.Name, startOf(a.VM)); err != nil {
 			return err

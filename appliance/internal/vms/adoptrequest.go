@@ -83,6 +83,9 @@ func (s *Service) requestedGroup(ctx context.Context, groups []*rpc.GroupStatus,
 			api.Step("if the VM has a new UUID, name its machine with --as. To allow the adoption, run at a provider node",
 				"weir group grant GATEWAY/GROUP --to "+shell.Word(s.proc.CertName)))
 	}
+	if err := s.checkWhole(g); err != nil {
+		return nil, err
+	}
 	holder := g.GetGatewayName()
 	online := g.GetContact().GetState() == string(contact.Online)
 	if holder != s.proc.CertName && online && g.GetMachine().SightingBy(holder).GetState() == rpc.SightingProtected {

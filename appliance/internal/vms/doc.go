@@ -17,4 +17,6 @@
 //  4. The former holder deletes its copy.
 //
 // The decisions are in sightings.go, and follow.go carries them out. After a failover, a guard keeps the source VM paused.
+// The other hosts of the site may share its disks. Their site guards pause a VM with the same UUID after a failover, and while the
+// machine's record has the mark of a gateway that overwrites the disks.
 package vms

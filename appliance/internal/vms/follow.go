@@ -45,6 +45,8 @@ type pass struct {
 	daemons map[string]map[string]vm.Presence // by URI and UUID; without the daemons that do not answer
 	guarded map[string]vm.RunState            // by machine
 	found   map[string]problem
+
+	siteGuarded map[string]bool // by UUID
 }
 
 // localVM is a VM on this host.
@@ -86,8 +88,9 @@ func (s *Service) follow(ctx context.Context) {
 
 // compare runs a pass, and returns the sightings that have changed. The caller holds mu.
 func (s *Service) compare(ctx context.Context) map[ident.GroupID]sighting {
-	p := &pass{Service: s, self: s.proc.CertName, guarded: s.keepGuards(ctx), found: map[string]problem{}}
+	p := &pass{Service: s, self: s.proc.CertName, guarded: s.keepGuards(ctx), found: map[string]problem{}, siteGuarded: map[string]bool{}}
 	if st, _, _ := s.groups.Cluster.Latest(); st == nil {
+		p.keepSiteGuards(ctx, nil)
 		return nil
 	}
 	for machine, a := range s.adoptions {
@@ -98,6 +101,7 @@ func (s *Service) compare(ctx context.Context) map[ident.GroupID]sighting {
 	}
 	first, machines := s.problems == nil, s.knownMachines()
 	p.listVMs(ctx, machines)
+	p.keepSiteGuards(ctx, machines)
 	changes := map[ident.GroupID]sighting{}
 	for _, g := range machines {
 		if was, now := p.unchanged(g), p.visit(ctx, g); now.state != was.state || now.state != "" && !bytes.Equal(now.note, was.note) {
@@ -167,6 +171,7 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	case m.GetKind() != api.SourceVM && m.GetKind() != api.SourceServer:
 		return sighting{}
 	case p.held(g) != nil:
+		p.clearObsoleteMark(ctx, g)
 		return p.visitHeld(ctx, g)
 	case entry != nil && entry.Current().Err == nil && (entry.Current().Group == nil || entry.Current().Group.Diverged.Get() == nil):
 		return p.unchanged(g) // either the cached status or the group has yet to learn of a takeover
@@ -178,6 +183,9 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	here := p.find(m.GetIdentity(), noteOf(m.SightingBy(p.self)).Libvirt)
 	if other := p.machineOf(vm.Config{UUID: m.GetIdentity()}); other != "" && (other != g.GetName() || p.entryOf(g) == nil) {
 		return sighting{} // an admin has made the VM a machine of its own
+	}
+	if seen, handled := p.visitGuarded(g, here); handled {
+		return seen
 	}
 	switch {
 	case m.GetLive() != nil:

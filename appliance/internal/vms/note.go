@@ -16,8 +16,9 @@ import (
 // note is the content of a sighting, which docs/formats/vm.md specifies. Another gateway has written it, so none of its paths is opened.
 type note struct {
 	Libvirt  string           `json:"libvirt,omitempty"`
-	Since    int64            `json:"since,omitempty"`  // when this gateway first saw the unprotected VM, in Unix nanoseconds
-	Clones   map[string]int64 `json:"clones,omitempty"` // the gateways whose VM has run beside the original, each with its Since
+	Since    int64            `json:"since,omitempty"`   // when this gateway first saw the unprotected VM, in Unix nanoseconds
+	Clones   map[string]int64 `json:"clones,omitempty"`  // the gateways whose VM has run beside the original, each with its Since
+	Guarded  bool             `json:"guarded,omitempty"` // the VM was started despite a site guard, so it never continues the machine
 	Settings *settings        `json:"settings,omitempty"`
 	Expiries []byte           `json:"expiries,omitempty"` // of the group's snapshots, as compressed JSON
 }

@@ -14,6 +14,7 @@ import (
 type record struct {
 	Identity string `json:"identity"`
 	vm.Config
+	AwaitsRestore bool `json:"awaits_restore,omitempty"` // see Service.TakeOver
 }
 
 // hostRecord holds the decisions that outlive the protection of a single VM.
@@ -25,6 +26,8 @@ type hostRecord struct {
 	Machines map[string]string `json:"machines,omitempty"`
 	// Daemons holds the libvirt daemons that requests have named, by URI. They are watched for VMs that arrive from other hosts.
 	Daemons map[string]scratch `json:"daemons,omitempty"`
+	// Guards holds the site guards, by the UUID of their VM.
+	Guards map[string]guard `json:"guards,omitempty"`
 }
 
 // scratch holds the settings of a request that apply only to this host.
@@ -84,7 +87,8 @@ func store[R stored](s *Service, machine, name string, r R) error {
 
 // changeHost changes the host's record durably. The caller holds mu.
 func (s *Service) changeHost(change func(hostRecord)) error {
-	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}, Daemons: map[string]scratch{}}
+	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}, Daemons: map[string]scratch{}, Guards: map[string]guard{}}
+	maps.Copy(next.Guards, s.host.Guards)
 	maps.Copy(next.Daemons, s.host.Daemons)
 	maps.Copy(next.Rules, s.host.Rules)
 	maps.Copy(next.Machines, s.host.Machines)

@@ -99,14 +99,21 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 // startProtector starts or replaces the protector of a machine. The caller holds mu.
 func (s *Service) startProtector(ctx context.Context, machine string, in api.VMProtect, config vm.Config) (api.Protection, error) {
 	r, old := record{Config: config}, s.active(machine)
-	switch known := s.machineOf(config); known {
-	case "":
+	switch known := s.machineOf(config); {
+	case s.adoptions[machine] != nil && s.adoptions[machine].ForRestore:
+		r.Identity, r.AwaitsRestore = config.UUID, true
+	case known == "":
+		if g := groupOfVM(s.knownMachines(), config.UUID); g.GetName() == machine {
+			if err := s.checkWhole(g); err != nil {
+				return api.Protection{}, err
+			}
+		}
 		var err error
 		if r.Identity, err = vm.Check(ctx, config); err != nil {
 			return api.Protection{}, fmt.Errorf("%w: VM %s cannot be protected: %w", api.ErrInvalid, in.Name, err)
 		}
-	case machine: // a round may be using the only connection to QEMU
-		r.Identity = s.protectors[machine].Identity
+	case known == machine: // a round may be using the only connection to QEMU
+		r.Identity, r.AwaitsRestore = s.protectors[machine].Identity, s.protectors[machine].AwaitsRestore
 	default:
 		return api.Protection{}, fmt.Errorf("%w: VM %s is already protected as machine %s", api.ErrConflict, in.Name, known)
 	}

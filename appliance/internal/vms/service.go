@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
-	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -53,6 +52,8 @@ type Service struct {
 	known      []*rpc.GroupStatus // the groups with machines, as of the cluster's latest answer; nil before the first
 	problems   map[string]problem // by the VM's UUID
 
+	pausedBlind map[string]bool // the UUIDs of the VMs that a site guard has paused without the cluster, in their present run
+
 	homes   sync.Map // the cachedHome of each protected machine
 	scratch scratchUse
 
@@ -72,7 +73,7 @@ type protector struct {
 // New returns a service that refuses requests until Start.
 func New(p *daemon.Process, protections Protections, groups *group.Set, gateway Gateway) *Service {
 	return &Service{proc: p, protections: protections, groups: groups, gateway: gateway, changed: make(chan struct{}, 1),
-		adoptions: map[string]*adoption{}, failures: map[string]failure{}, guards: map[string]guard{}}
+		adoptions: map[string]*adoption{}, failures: map[string]failure{}, guards: map[string]guard{}, pausedBlind: map[string]bool{}}
 }
 
 // Start resumes the protection of all stored VMs. The gateway must have opened its groups.
@@ -127,7 +128,10 @@ func (s *Service) close() error {
 }
 
 // run starts the protector of a machine that has none. The caller holds mu.
-func (s *Service) run(machine string, r record) {
+func (s *Service) run(machine string, r record) { s.runSaving(machine, r, nil) }
+
+// runSaving is like run, and passes save to sourceFor.
+func (s *Service) runSaving(machine string, r record, save *saving) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &protector{record: r, cancel: cancel, done: make(chan struct{})}
 	s.protectors[machine] = p
@@ -136,10 +140,7 @@ func (s *Service) run(machine string, r record) {
 		defer close(p.done)
 		defer cancel()
 		defer s.scratch.begin(p)()
-		source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
-		source.HoldBackParts = func(ctx context.Context) bool { return s.holdBackParts(ctx, machine) }
-		_ = source.Tidy(ctx) // the first round repeats it and reports the error
-		err := protect.Run(ctx, protect.Options{Machine: machine, Source: siteSource{source, s, machine, r.QMP != ""}, Target: s.protections, Logger: s.proc.Log})
+		err := protect.Run(ctx, protect.Options{Machine: machine, Source: s.sourceFor(ctx, machine, r, save), Target: s.protections, Logger: s.proc.Log})
 		if !errors.Is(err, protect.ErrEnded) || s.outlivesProtector(machine) {
 			return
 		}

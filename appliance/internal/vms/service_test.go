@@ -36,7 +36,7 @@ func loadFixture[R stored](t *testing.T, fixture string) (R, error) {
 func TestRecordFormat(t *testing.T) {
 	const fixture = "testdata/" + recordName
 	vmtest.CheckSpecified(t, fixture, "../../../docs/formats/vm.md")
-	want := record{Identity: "i", Config: vm.Config{Owner: "o", Libvirt: "l", UUID: "u", QMP: "q", GuestAgent: "g", Freeze: true, Scratch: "s", ScratchLimit: 1}}
+	want := record{Identity: "i", AwaitsRestore: true, Config: vm.Config{Owner: "o", Libvirt: "l", UUID: "u", QMP: "q", GuestAgent: "g", Freeze: true, Scratch: "s", ScratchLimit: 1}}
 	if got, err := loadFixture[record](t, fixture); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
@@ -53,7 +53,7 @@ func TestMachineName(t *testing.T) {
 func TestHostRecordFormat(t *testing.T) {
 	const fixture = "testdata/" + hostRecordName
 	got, err := loadFixture[hostRecord](t, fixture)
-	if rule := got.Rules["qemu:///system"]; err != nil || !rule.All || rule.Standby.Node != "p1" || len(got.Machines) != 1 {
+	if rule := got.Rules["qemu:///system"]; err != nil || !rule.All || rule.Standby.Node != "p1" || len(got.Machines) != 1 || !got.Guards["u"].Autostart {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }

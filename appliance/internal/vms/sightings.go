@@ -13,7 +13,7 @@ import (
 // rivals returns the gateways, other than the holder and known clones, on whose hosts the machine's VM runs or has run.
 func rivals(m *rpc.MachineRecord, holder string) (gateways []string) {
 	for _, seen := range m.GetSightings() {
-		if hasRun(seen) && seen.GetGateway() != holder && !isClone(m, holder, seen.GetGateway()) {
+		if hasRun(seen) && seen.GetGateway() != holder && !noteOf(seen).Guarded && !isClone(m, holder, seen.GetGateway()) {
 			gateways = append(gateways, seen.GetGateway())
 		}
 	}
@@ -36,14 +36,14 @@ func hasRun(seen *rpc.Sighting) bool {
 func holderSighting(m *rpc.MachineRecord, holder string, here vm.RunState, unsent bool) (state string, clones map[string]int64) {
 	clones = map[string]int64{}
 	for _, seen := range m.GetSightings() {
-		if other := seen.GetGateway(); other != holder && hasRun(seen) && m.GetLive() == nil && (here.Active() || isClone(m, holder, other)) {
+		if other := seen.GetGateway(); other != holder && hasRun(seen) && !noteOf(seen).Guarded && m.GetLive() == nil && (here.Active() || isClone(m, holder, other)) {
 			clones[other] = noteOf(seen).Since
 		}
 	}
 	others := rivals(m, holder)
 	// libvirt forgets a migration when it restarts.
 	gone := here == vm.Missing || here == vm.Migrated || here == vm.Off && (len(others) > 0 || m.SightingBy(holder).GetState() == rpc.SightingLeft)
-	if gone && !unsent && m.GetLive() == nil {
+	if gone && !unsent && m.GetLive() == nil && m.GetWriter() == nil {
 		return rpc.SightingLeft, clones
 	}
 	return rpc.SightingProtected, clones

@@ -44,6 +44,9 @@ func (j *job) examineDisks(ctx context.Context) error {
 		default:
 			return api.Advise(j.refuse(s, fmt.Errorf("%s has %d bytes, but needs %d", s.Place(), d.chain.Size, size)), "enlarge it, and try again")
 		}
+		if d.action == api.RestoreCreate && d.oldName != "" && d.Name != vm.NVRAMDisk {
+			j.Replaced = append(j.Replaced, d.oldName)
+		}
 		planned = append(planned, api.RestoredDisk{Name: s.Name, Action: d.action, Image: s.Place(), Format: s.Format, Size: d.newSize, SizeBefore: d.chain.Size})
 	}
 	j.Disks = append(planned, j.Disks...)

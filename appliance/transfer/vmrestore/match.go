@@ -116,7 +116,7 @@ func (j *job) matchDisks(ctx context.Context, l *libvirt.Libvirt) error {
 		default:
 			d.element, d.action = v.element, api.RestoreOverwrite
 			if !j.Missing {
-				d.id = v.ID
+				d.id, d.oldName = v.ID, v.Name
 			}
 			j.disks, j.Images = append(j.disks, d), append(j.Images, v.storage.Source)
 		}

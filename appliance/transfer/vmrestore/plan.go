@@ -30,6 +30,8 @@ type Plan struct {
 
 	// Confirmation is set if the Notes list resources of the host that a domain from the cluster names. Sync needs it as Target.Confirmed.
 	Confirmation string
+	// Replaced has the present names of the disks whose images are missing or damaged.
+	Replaced []string
 }
 
 // job is a Plan with everything that is needed to carry it out.
@@ -58,6 +60,7 @@ type job struct {
 type disk struct {
 	Disk
 	id       string // its ID in the domain after the restore
+	oldName  string // in the domain before the restore, if that has the disk
 	hardware api.MachineDisk
 	element  *virt.Node
 	storage  vm.Storage
@@ -144,7 +147,7 @@ func (j *job) note(format string, args ...any) {
 
 func (j *job) checkDomain(l *libvirt.Libvirt) error {
 	d := j.domain
-	if !d.running() && libvirt.DomainShutoffReason(d.reason) == libvirt.DomainShutoffMigrated {
+	if !d.running() && !j.target.Returned && libvirt.DomainShutoffReason(d.reason) == libvirt.DomainShutoffMigrated {
 		return api.Advise(fmt.Errorf("%w: VM %s has migrated to another host, which may be using its images", api.ErrConflict, j.Domain), "restore it at that host")
 	}
 	if persistent, err := l.DomainIsPersistent(d.handle); err != nil {

@@ -88,4 +88,5 @@ type Target struct {
 	Saved    []string `json:"-"` // Plan.Images for the point that was passed to SaveDifferences
 
 	Confirmed string `json:"confirmed,omitempty"` // the Plan.Confirmation that an administrator has accepted
+	Returned  bool   `json:"returned,omitempty"`  // the machine was taken over from a lost host, to which the domain may have migrated
 }

@@ -77,7 +77,8 @@ func (g *Gate) handle(ctx context.Context, method string, req any, handle grpc.U
 	if errors.Is(err, rpc.ErrRevoked) && c.Caller != g.raft.Identity().Key.Subject {
 		return nil, &rpc.NotLeader{} // this node was revoked and forwarded the call; the caller must ask a member
 	}
-	if err == nil && c.Caller.Role == rights.Gateway {
+	points, _ := req.(*rpc.PointsRequest) // if it names a group, the caller may see all of the reply
+	if err == nil && c.Caller.Role == rights.Gateway && len(points.GetGroup()) == 0 {
 		g.raft.Read(func(s *meta.State) { rights.FilterReply(s, c.Caller, reply) })
 	}
 	return reply, err

@@ -1,12 +1,13 @@
-// Package restoremachine puts a protected machine back to a recovery point, on request at its own gateway. No call of the cluster
+// Package restoremachine puts a protected machine back to a recovery point, on request at a gateway of its site. No call of the cluster
 // leads here, so no other site can overwrite a machine.
 //
 // The restore of a VM has these steps:
 //
-//  1. The VM is stopped, and a round saves its state as the undo snapshot.
-//  2. The record is stored, and the rounds are paused.
+//  1. If the VM's host is lost, the gateway takes the machine over. The point is pinned, the VM is stopped, and a round saves its
+//     readable disks as the undo snapshot.
+//  2. The record is stored, the rounds are paused, and a mark in the cluster tells the other gateways of the site.
 //  3. Package vmrestore compares the images, sets its guard, and writes them.
-//  4. The record is marked as written, the guard is removed, and the request returns.
+//  4. The mark is removed, the record is stored as written, the guard and the pin are removed, and the request returns.
 //  5. A round copies the restored disks, without sending them again or raising the ransomware alert. Then the record is removed.
 //
 // Until the guard is removed, the group's gate refuses the operations after which the restore could not be finished.

@@ -15,19 +15,28 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
 
-// machine is a machine of this gateway, and the point to which it is restored.
+// machine is a protected machine, and the point to which it is restored.
 type machine struct {
-	group  *group.Group
+	name    string
+	id      ident.GroupID
+	proc    *daemon.Process
+	cluster *cluster.Client
+
+	group  *group.Group // nil if the gateway has yet to take the machine over
+	source vm.Config    // zero if it has no protector
 	status api.Protection
 	seen   *rpc.GroupStatus // as the cluster sees it
 	info   *rpc.PointInfo
@@ -52,37 +61,55 @@ func (s *Service) find(ctx context.Context, name, point, digest string) (m machi
 	} else if err != nil {
 		return m, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
-	defer cancel()
-	c, err := m.group.Cluster.Up()
-	if err == nil {
-		err = m.refresh(ctx)
-	}
-	if err != nil {
-		return m, err
-	}
-	id := m.group.Path.ID()
-	if m.info, err = cluster.FindExactPoint(ctx, c.Calls, id, point, digest); err != nil {
-		return m, err
-	}
-	definition, err := c.Machine(ctx, id.UUID[:], m.info.GetNumber())
-	if err == nil {
-		m.point, err = vmrestore.NewPoint(c.Conn, m.info, m.group.Name, definition)
-	}
+	m.name, m.id, m.proc, m.cluster = m.group.Name, m.group.Path.ID(), s.proc, m.group.Cluster
+	m.source, _ = s.vms.Source(m.name)
+	err = m.load(ctx, point, digest)
+	m.point.Known = s.vms.KnownDomain(m.name)
 	return m, err
 }
 
+// findRecorded looks up the machine and the point of a record.
+func (s *Service) findRecorded(ctx context.Context, r record) (machine, error) {
+	return s.find(ctx, r.Point.Group.String(), r.end(), describe.RPCPoint(rpc.FromPoint(r.Point)).Digest)
+}
+
+// load fetches the cluster's view of the machine, and the point.
+func (m *machine) load(ctx context.Context, point, digest string) error {
+	ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+	defer cancel()
+	c, err := m.cluster.Up()
+	if err == nil {
+		err = m.refresh(ctx)
+	}
+	if err == nil {
+		m.info, err = cluster.FindExactPoint(ctx, c.Calls, m.id, point, digest)
+	}
+	if err == nil {
+		m.point, err = m.pointOf(ctx, m.info)
+	}
+	return err
+}
+
+func (m machine) pointOf(ctx context.Context, info *rpc.PointInfo) (vmrestore.Point, error) {
+	definition, err := m.cluster.Machine(ctx, m.id.UUID[:], info.GetNumber())
+	if err != nil {
+		return vmrestore.Point{}, err
+	}
+	return vmrestore.NewPoint(m.cluster.Conn, info, m.name, definition)
+}
+
 func (m *machine) refresh(ctx context.Context) error {
-	st, err := m.group.Cluster.Refresh(ctx)
-	m.seen = cluster.GroupByID(st, m.group.Path.ID().String())
+	st, err := m.cluster.Refresh(ctx)
+	m.seen = cluster.GroupByID(st, m.id.String())
 	return err
 }
 
 // checkHere returns an error unless the machine's live place is at this gateway. A restore elsewhere would prepare a second copy, and
 // overwrite the writes that a failback must save.
 func (m machine) checkHere() error {
-	g, record, self := m.group, m.seen.GetMachine(), m.group.Proc.CertName
+	g, record, self := m.group, m.seen.GetMachine(), m.proc.CertName
 	switch {
+	case g == nil: // FindAbandoned has checked the place
 	case g.CutoverRunning():
 		return gate.Op{Kind: gate.Cutover}.Refusal(g.Name)
 	case describe.FailedOver(m.seen) || m.status.State == api.ProtectionPromoted ||
@@ -92,35 +119,52 @@ func (m machine) checkHere() error {
 	case m.seen.GetGatewayName() != self:
 		return api.Advise(fmt.Errorf("%w: machine %s now belongs to gateway %s", api.ErrConflict, g.Name, m.seen.GetGatewayName()), "run the command there")
 	}
-	for _, x := range record.GetSightings() {
-		if record.GetLive() == nil && x.GetGateway() != self && (x.GetState() == rpc.SightingRunning || x.GetState() == rpc.SightingPaused) {
-			return api.Advise(fmt.Errorf("%w: machine %s runs at gateway %s, possibly on the same images", api.ErrConflict, g.Name, x.GetGateway()),
-				"restore it there, or shut it down there first")
-		}
+	_, err := m.checkOtherHosts()
+	return err
+}
+
+// notes returns what an operator must know before a restore in place.
+func (m machine) notes() (notes []string) {
+	hosts, _ := m.checkOtherHosts() // checkHere returns the error
+	if holder := m.seen.GetGatewayName(); holder != m.proc.CertName {
+		hosts = append(hosts, holder)
 	}
-	return nil
+	for _, gateway := range hosts {
+		notes = append(notes, "make sure that the VM does not run on the host of gateway "+gateway+", which Weir cannot check")
+	}
+	if m.status.Ended() {
+		notes = append(notes, "the machine's protection was stopped, and the restore does not start it again")
+	}
+	return notes
 }
 
 // target returns the domain that a request restores. foreign reports that only the cluster vouches for its UUID, or that it is a copy.
 // Such a domain must not exist yet.
-func (s *Service) target(m machine, in api.MachineRestore) (t vmrestore.Target, foreign bool, err error) {
-	name, home := m.group.Name, m.seen.GetMachine().GetHome()
+func (s *Service) target(ctx context.Context, m machine, in api.MachineRestore) (t vmrestore.Target, foreign bool, err error) {
+	name, c, home := m.name, m.source, m.seen.GetMachine().GetHome()
 	if home.GetGateway() != s.proc.CertName {
-		home = nil
+		home = &rpc.MachineHome{Domain: home.GetDomain()} // its paths are those of another host
 	}
-	c, _ := s.vms.Source(name)
 	switch {
 	case m.status.Kind != api.SourceVM:
 		return t, false, api.Advise(fmt.Errorf("%w: machine %s is not a VM on this host", api.ErrInvalid, name), "boot it from a rescue system, and run this command there with --disk")
 	case c.QMP != "":
 		return t, false, api.Advise(fmt.Errorf("%w: VM %s is not managed by libvirt, so Weir could not keep it from starting during a restore", api.ErrConflict, name),
 			"write its disks to new images with: weir snapshot export VOLUME@POINT FILE")
+	case in.Libvirt != "" && c.Libvirt != "" && in.Libvirt != c.Libvirt:
+		return t, false, api.At("libvirt", api.Advise(fmt.Errorf("%w: machine %s is protected at %s", api.ErrInvalid, name, c.Libvirt), "leave out --libvirt"))
 	}
 	own := cmp.Or(c.UUID, s.protections.Identities()[name])
-	t = vmrestore.Target{Libvirt: cmp.Or(c.Libvirt, home.GetLibvirt(), virt.SystemURI), UUID: cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
-		Name: cmp.Or(home.GetDomain(), name), Directory: cmp.Or(in.Directory, imageDirectory(home)), Exclude: c.Exclude}
+	t = vmrestore.Target{Libvirt: cmp.Or(c.Libvirt, in.Libvirt, home.GetLibvirt(), virt.SystemURI), UUID: cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
+		Name: cmp.Or(home.GetDomain(), name), Directory: in.Directory, Exclude: c.Exclude, Only: in.Only, Confirmed: in.Confirm,
+		Scratch: cmp.Or(c.Scratch, s.proc.Config.Scratch), Returned: in.As == "" && (m.group == nil || s.vms.AwaitsRestore(name))}
 	if in.As != "" { // the same request finds the same copy again
 		t.UUID, t.CopyOf, t.Name, t.Exclude = fmt.Sprintf("%.16x", sha256.Sum256([]byte(t.UUID+in.As))), cmp.Or(t.UUID, name), in.As, nil
+	}
+	if t.Directory == "" && (in.As != "" || len(m.point.Definition.Domain) == 0) { // a complete domain names its own images
+		if d, err := vm.Look(ctx, vm.Config{Libvirt: t.Libvirt, UUID: t.UUID}); err == nil && d.State == vm.Missing { // the plan reports an error
+			t.Directory = imageDirectory(home)
+		}
 	}
 	return t, own == "" || in.As != "", s.checkTarget(t)
 }
@@ -150,19 +194,23 @@ func (s *Service) checkTarget(t vmrestore.Target) error {
 
 // describe returns the part of a result that depends only on the point.
 func (m machine) describe(ctx context.Context, dryRun bool) (out api.MachineRestored, err error) {
-	out = api.MachineRestored{Machine: m.group.Name, Point: describe.RPCPoint(m.point.ID), Time: time.Unix(0, m.info.GetTime()).UTC(), DryRun: dryRun}
-	if p := m.group.Protector(); p != nil && api.IsSuspect(p.Suspect(), out.Time) {
+	out = api.MachineRestored{Machine: m.name, Point: describe.RPCPoint(m.point.ID), Time: time.Unix(0, m.info.GetTime()).UTC(), DryRun: dryRun}
+	suspect := m.status.Suspect
+	if m.group == nil {
+		suspect = m.cluster.SuspectPoints(ctx, m.id.UUID[:])
+	}
+	if api.IsSuspect(suspect, out.Time) {
 		out.Notes = append(out.Notes, "a later comparison has found an untracked change, so this point may differ from what the machine had")
 	}
-	out.Lost, err = pointdev.LostInVolumes(ctx, m.group.Cluster.Calls, m.info)
+	out.Lost, err = pointdev.LostInVolumes(ctx, m.cluster.Calls, m.info)
 	return out, err
 }
 
 // undoName returns an unused name for the snapshot that precedes a restore.
 func (m machine) undoName(ctx context.Context) string {
-	for at := m.group.Proc.Clock.Now().Local(); ; at = at.Add(time.Second) {
+	for at := m.proc.Clock.Now().Local(); ; at = at.Add(time.Second) {
 		name := at.Format("before-restore-20060102-150405")
-		if !errors.Is(m.group.CheckPointNameFree(ctx, m.group.Path.ID(), name), api.ErrConflict) {
+		if m.group == nil || !errors.Is(m.group.CheckPointNameFree(ctx, m.id, name), api.ErrConflict) {
 			return name
 		}
 	}
@@ -170,6 +218,15 @@ func (m machine) undoName(ctx context.Context) string {
 
 // newest returns the machine's newest recovery point.
 func (m machine) newest(ctx context.Context) (*rpc.PointInfo, error) {
-	page, err := cluster.RecoveryPointsBefore(ctx, m.group.Cluster.Calls, m.group.Path.ID(), 0, 1)
+	page, err := cluster.RecoveryPointsBefore(ctx, m.cluster.Calls, m.id, 0, 1)
 	return append(page.Points, m.info)[0], err
+}
+
+// newestPoint returns the machine at its newest recovery point.
+func (m machine) newestPoint(ctx context.Context) (vmrestore.Point, error) {
+	info, err := m.newest(ctx)
+	if err != nil {
+		return vmrestore.Point{}, err
+	}
+	return m.pointOf(ctx, info)
 }

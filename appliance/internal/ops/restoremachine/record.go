@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
@@ -24,6 +25,10 @@ type record struct {
 	Undo    string           `json:"undo,omitempty"`    // name of the snapshot
 	Stamp   string           `json:"stamp"`             // of the images before the restore
 	Written bool             `json:"written,omitempty"` // the images were verified, so the guard may be gone
+
+	Start    bool `json:"start,omitempty"`
+	Torn     bool `json:"torn,omitempty"`     // the disks may have been half-written before this restore
+	Canceled bool `json:"canceled,omitempty"` // nothing was written, and only the mark has yet to be removed
 }
 
 // ofServer reports that a rescue system writes the disks. The UUID of the target is then that of the group.
@@ -33,17 +38,45 @@ func (r record) inPlace() bool { return r.Target.CopyOf == "" }
 
 func (r record) end() string { return strconv.FormatUint(uint64(r.Point.End), 10) }
 
-// command returns the command that restores the same VM to a point.
-func (r record) command(point string) string {
-	if r.inPlace() {
-		return shell.Join("weir", "restore", r.Machine, "--at", point)
+// op returns the restore as an operation of the gate.
+func (r record) op() gate.Op {
+	op := gate.Op{Kind: gate.RestoreMachine, Subject: r.Target.UUID, Target: r.Target.Name}
+	if !r.inPlace() {
+		op.Kind = gate.RestoreCopy
 	}
-	return shell.Join("weir", "restore", r.Machine, "--at", point, "--as", r.Target.Name)
+	return op
+}
+
+// command returns the command that restores the same disks of the same VM to a point.
+func (r record) command(point string, flags ...string) string {
+	words := []string{"weir", "restore", r.Machine, "--at", point}
+	if !r.inPlace() {
+		words = append(words, "--as", r.Target.Name)
+	}
+	for _, disk := range r.Target.Only {
+		words = append(words, "--only", disk)
+	}
+	return shell.Join(append(words, flags...)...)
+}
+
+// repetition returns the command that finishes the restore as it was requested.
+func (r record) repetition() string {
+	var flags []string
+	if r.Target.Directory != "" {
+		flags = append(flags, "--dir", r.Target.Directory)
+	}
+	if r.Salvage {
+		flags = append(flags, "--salvage")
+	}
+	if r.Start {
+		flags = append(flags, "--start")
+	}
+	return r.command(r.end(), flags...)
 }
 
 // advice lists the ways to end an interrupted restore. finish introduces the first one.
 func (r record) advice(finish string) string {
-	steps := []string{api.Step(finish, r.command(r.end()))}
+	steps := []string{api.Step(finish, r.repetition())}
 	if r.Undo != "" {
 		steps = append(steps, api.Step("to return to the state before it", r.command(r.Undo)))
 	}
@@ -80,7 +113,7 @@ func (s *Service) read(uuid string) (r record, err error) {
 }
 
 func (s *Service) store(r record) error {
-	s.released.Delete(r.Target.UUID)
+	s.unfinished.set(r.Target.UUID, r.Point.Group)
 	err := s.proc.Files.MkdirAll(s.dir())
 	if err == nil {
 		err = s.file(r.Target.UUID).Write(s.proc.Files, r)
@@ -92,6 +125,7 @@ func (s *Service) store(r record) error {
 }
 
 func (s *Service) remove(uuid string) {
+	defer s.noteEnded(uuid)
 	if err := s.file(uuid).Remove(s.proc.Files); err != nil {
 		s.proc.Log.Warn("cannot remove the record of a restore", "file", s.file(uuid), "reason", err)
 	}

@@ -1,19 +1,18 @@
 package restoremachine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
-	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
-	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
-	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -30,21 +29,29 @@ type request struct {
 	plan    vmrestore.Plan
 	save    bool // record.Undo has yet to be taken
 	result  api.MachineRestored
+
+	adoptedFrom string // the gateway from which the request takes the machine over
 }
 
 // RestoreVM implements admin.MachineRestorer.
 func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRestore, report func(api.Progress)) (_ api.MachineRestored, err error) {
 	q := &request{MachineRestore: in}
-	if q.machine, err = s.find(ctx, name, in.Point, in.Digest); err != nil {
+	if q.machine, err = s.findVM(ctx, name, in); err != nil {
 		return q.result, err
 	}
-	q.record = record{Machine: q.machine.group.Name, Number: q.machine.info.GetNumber(), Salvage: in.Salvage}
+	if q.machine.group == nil {
+		q.adoptedFrom = q.machine.seen.GetGatewayName()
+	}
+	q.record = record{Machine: q.machine.name, Number: q.machine.info.GetNumber(), Salvage: in.Salvage, Start: in.Start}
 	q.record.Point, err = rpc.ToPoint(q.machine.point.ID)
 	if err == nil {
-		q.record.Target, q.foreign, err = s.target(q.machine, in)
+		q.record.Target, q.foreign, err = s.target(ctx, q.machine, in)
 	}
 	if err == nil {
 		err = s.plan(ctx, q)
+	}
+	if g := q.machine.group; err == nil && g != nil {
+		err = g.Gate.Check(q.record.op())
 	}
 	switch {
 	case err != nil:
@@ -67,40 +74,81 @@ func (s *Service) plan(ctx context.Context, q *request) (err error) {
 	if err == nil {
 		q.plan, err = vmrestore.Inspect(ctx, r.Target, m.point)
 	}
+	if err == nil && q.plan.Missing && len(q.Only) > 0 {
+		err = api.Advise(fmt.Errorf("%w: VM %s must be created, so it needs all of its disks", api.ErrInvalid, q.plan.Domain),
+			"leave out --only, or write one disk to a file with: weir snapshot export VOLUME@POINT FILE")
+	}
 	if err == nil {
 		q.result, err = m.describe(ctx, q.DryRun)
+	}
+	if err == nil {
+		err = s.planUndo(ctx, q)
 	}
 	if err != nil {
 		return err
 	}
 	p, out := q.plan, &q.result
-	_, hasProtector := s.vms.Source(r.Machine)
-	protected := hasProtector && !m.status.Ended()
-	r.Target.Name, r.Stamp, r.Undo, q.save = p.Domain, p.Stamp, "", false
+	r.Target.Name, r.Stamp = p.Domain, p.Stamp
+	if r.inPlace() {
+		out.Notes = append(out.Notes, m.notes()...)
+	}
+	out.Domain, out.Libvirt, out.Running, out.Created, out.AdoptedFrom = p.Domain, r.Target.Libvirt, p.Running, p.Missing, q.adoptedFrom
+	out.Disks, out.Undo, out.Notes, out.Confirmation = p.Disks, r.Undo, append(out.Notes, p.Notes...), p.Confirmation
+	return nil
+}
+
+// planUndo decides whether the present state is saved, and refuses a request that would lose it unnoticed.
+func (s *Service) planUndo(ctx context.Context, q *request) error {
+	m, r, p, known := q.machine, &q.record, q.plan, q.machine.seen.GetMachine()
+	writer := describe.Writer(known)
+	r.Undo, q.save = "", false
+	r.Torn = r.inPlace() && (p.Guarded || writer != "" && (writer != s.proc.CertName || r.Target.Returned))
+	if only := known.GetWriter().GetOnly(); r.Torn && writer != "" && !covers(q.Only, only) {
+		return api.Advise(fmt.Errorf("%w: %s, and --only leaves some of them out", api.ErrConflict, describe.HalfWritten(known)), "%s", describe.HalfWrittenAction(known))
+	}
 	switch {
-	case p.Guarded:
-		earlier, _ := s.read(r.Target.UUID) // without it, the snapshot is still in the list
-		r.Undo, out.Notes = earlier.Undo, append(out.Notes, "an earlier restore of this VM is not complete, and this one replaces it")
+	case p.Guarded || r.Torn:
+		earlier, err := s.read(r.Target.UUID) // without it, the snapshot is still in the list
+		note := "an earlier restore of this VM is not complete, and this one replaces it"
+		if err != nil {
+			earlier.Target.Only = known.GetWriter().GetOnly()
+		} else if earlier.Point != r.Point {
+			note += "; that one was to point " + earlier.end()
+		}
+		r.Undo, q.result.Notes = earlier.Undo, append(q.result.Notes, note)
+		return q.checkRepetition(earlier)
 	case q.foreign && !p.Missing:
 		return api.Advise(fmt.Errorf("%w: VM %s exists, and this gateway does not protect it as machine %s", api.ErrConflict, p.Domain, r.Machine),
 			"restore to a new VM with --as and an unused name")
 	case q.NoUndo || !slices.ContainsFunc(p.Disks, overwritesDisk):
-	case !protected:
-		return api.Advise(fmt.Errorf("%w: machine %s is no longer protected, so its present state cannot be saved", api.ErrConflict, r.Machine),
-			"protect it again, or restore beside it with --as NAME, or give up its present state with --no-undo")
-	default:
-		r.Undo, q.save = m.undoName(ctx), true
+		return nil
 	}
-	if r.inPlace() && m.status.Ended() {
-		out.Notes = append(out.Notes, "the machine's protection was stopped, and the restore does not start it again")
+	r.Undo, q.save = m.undoName(ctx), true
+	for _, disk := range p.Replaced {
+		q.result.Notes = append(q.result.Notes, "disk "+disk+" cannot be read, so the undo snapshot has its content of the last round")
 	}
-	out.Domain, out.Libvirt, out.Running, out.Created = p.Domain, r.Target.Libvirt, p.Running, p.Missing
-	out.Disks, out.Undo, out.Notes = p.Disks, r.Undo, append(out.Notes, p.Notes...)
-	return nil
+	return s.checkSavable(m)
 }
 
-func overwritesDisk(d api.RestoredDisk) bool {
-	return d.Action == api.RestoreOverwrite && d.Name != vm.NVRAMDisk
+// covers reports whether the value a of --only includes all disks of the value b.
+func covers(a, b []string) bool {
+	return len(a) == 0 || len(b) > 0 && !slices.ContainsFunc(b, func(disk string) bool { return !slices.Contains(a, disk) })
+}
+
+// checkRepetition refuses the arguments that cannot be applied to a half-written VM.
+func (q *request) checkRepetition(earlier record) error {
+	creates := slices.ContainsFunc(q.plan.Disks, func(d api.RestoredDisk) bool {
+		return d.Action == api.RestoreCreate || filepath.Dir(d.Image) == filepath.Clean(q.Directory)
+	})
+	switch {
+	case earlier.Undo == "" && !q.NoUndo && !covers(earlier.Target.Only, q.Only):
+		return api.Advise(fmt.Errorf("%w: the unfinished restore of VM %s is limited to %s, and the other disks cannot be saved until it has ended", api.ErrConflict,
+			q.plan.Domain, strings.Join(earlier.Target.Only, ", ")), "finish it with the same --only first, or give up their present state with --no-undo")
+	case q.plan.Guarded && q.Directory != "" && q.Directory != earlier.Target.Directory && !creates:
+		return api.Advise(fmt.Errorf("%w: the unfinished restore of VM %s already has its images, so --dir cannot place them", api.ErrConflict, q.plan.Domain),
+			"leave out --dir")
+	}
+	return nil
 }
 
 // estimate returns the bytes that would be written if the VM were equal to its newest point.
@@ -120,7 +168,7 @@ func (q *request) estimate(ctx context.Context) (total int64, _ error) {
 
 func (m machine) bytesToWrite(ctx context.Context, v *rpc.VolumeState, newest *rpc.PointInfo, action api.RestoreAction) (int64, error) {
 	for _, now := range newest.GetVolumes() {
-		if action != api.RestoreCreate && slices.Equal(now.GetVolume(), v.GetVolume()) {
+		if m.group != nil && action != api.RestoreCreate && slices.Equal(now.GetVolume(), v.GetVolume()) {
 			source, err := blocksync.NewSource(m.point.Conn, newest.GetPoint(), now, nil)
 			if err != nil {
 				return 0, err
@@ -128,7 +176,7 @@ func (m machine) bytesToWrite(ctx context.Context, v *rpc.VolumeState, newest *r
 			return source.BytesChangedSince(ctx, m.point.ID)
 		}
 	}
-	whole, err := pointdev.At(m.group.Cluster.Calls, m.info, v.GetName(), fmt.Sprint(m.point.ID.GetEnd()))
+	whole, err := pointdev.At(m.cluster.Calls, m.info, v.GetName(), fmt.Sprint(m.point.ID.GetEnd()))
 	if err != nil {
 		return 0, err
 	}
@@ -136,16 +184,26 @@ func (m machine) bytesToWrite(ctx context.Context, v *rpc.VolumeState, newest *r
 }
 
 func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Progress)) error {
+	if q.machine.group == nil {
+		if err := s.takeOver(ctx, q, report); err != nil {
+			return err
+		}
+	}
 	ctx, end, err := s.begin(ctx, q.machine.group, q.record)
 	if err != nil {
 		return err
 	}
 	defer end()
-	unpin, err := s.pin(ctx, q.machine)
-	if err != nil {
+	pin := s.pinID(q.record.Target.UUID, q.record.Point)
+	s.requested.Store(pin, true)
+	defer func() {
+		s.requested.Delete(pin)
+		s.sweepDue.Store(true)
+		s.sweepPins(ctx)
+	}()
+	if err := s.pin(ctx, q.record); err != nil {
 		return err
 	}
-	defer unpin()
 	if err := s.prepare(ctx, q, report); err != nil {
 		return err
 	}
@@ -154,7 +212,9 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 		return s.explainFailure(ctx, q.record, err)
 	}
 	q.result.Written, q.result.Received, q.result.Lost = written.Written, written.Received, written.Lost
-	return nil
+	err = s.start(ctx, q.record)
+	q.result.Started = q.Start && err == nil
+	return err
 }
 
 // prepare stops the VM, saves its state, and stores the record.
@@ -166,37 +226,21 @@ func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progr
 			return fmt.Errorf("stopping VM %s: %w", q.plan.Domain, err)
 		}
 	}
+	if q.record.Target.Returned {
+		if err := vmrestore.ForgetMigration(ctx, q.record.Target); err != nil {
+			return err
+		}
+	}
 	if err := s.plan(ctx, q); err != nil { // the VM has stopped, or a worker may have changed it
 		return err
 	}
 	q.result.Running = wasRunning
 	if q.save {
 		report(api.Progress{What: "saving the present state as snapshot " + q.record.Undo})
-		if err := s.saveState(ctx, q.machine.group, q.record); err != nil {
+		if err := s.saveState(ctx, q); err != nil {
 			return api.Advise(fmt.Errorf("VM %s is shut off and unchanged, because its present state cannot be saved: %w", q.plan.Domain, err),
-				"remove the cause, or restore beside it with --as NAME, or give up its present state with --no-undo")
+				"remove the cause, or "+noUndoAdvice)
 		}
 	}
 	return s.store(q.record)
-}
-
-// saveState takes the undo snapshot. Unlike other snapshots, it waits for its round without a limit, because that reads all disks.
-func (s *Service) saveState(ctx context.Context, g *group.Group, r record) error {
-	if earlier, _ := s.read(r.Target.UUID); earlier.Written { // this round also copies what that restore wrote
-		defer g.ExpectRestored(earlier.Number)()
-	}
-	s.pause(ctx, r, 0)
-	saved, err := g.MakePoint(ctx, r.Undo, func(ctx context.Context, name string) (ident.Seq, error) {
-		release, err := g.Protector().HoldNewRound(ctx)
-		if err != nil {
-			return 0, err
-		}
-		defer release()
-		end, err := g.Path.Seal(ctx, name)
-		if end != 0 {
-			g.RecordLifetime(name, end, group.Lifetime{Keep: group.SafetyLifetime})
-		}
-		return end, err
-	})
-	return cmp.Or(err, awaitCounted(ctx, g, ident.Seq(saved.Point.End)))
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -12,6 +14,8 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // Protections is the part of the gateway that receives rounds.
@@ -24,6 +28,11 @@ type Protections interface {
 // VMs is the part of the gateway that runs the protectors of VMs.
 type VMs interface {
 	Source(machine string) (vm.Config, bool)
+	KnownDomain(machine string) string
+	PlanTakeOver(g *rpc.GroupStatus, uri string) (vm.Config, error)
+	TakeOver(ctx context.Context, g *rpc.GroupStatus, uri, domain string, report func(api.Progress)) error
+	AwaitsRestore(machine string) bool
+	BeginSave(machine string, lost []string, last api.MachineDefinition) (end func(), err error)
 	NoteRestored(machine string) error
 }
 
@@ -41,7 +50,12 @@ type Service struct {
 	vms         VMs
 	names       PointNames
 
-	released sync.Map // the UUIDs of the domains whose record remains only for the next round
+	unfinished index
+	loaded     sync.Once // fills unfinished
+
+	pinning   sync.Mutex // keeps a sweep from releasing a pin that is being added again
+	requested sync.Map   // the IDs of the pins of running requests
+	sweepDue  atomic.Bool
 
 	mu      sync.Mutex        // a worker never takes it
 	workers map[string]func() // stops the worker of a domain, by UUID; nil before Start and after the gateway has stopped
@@ -49,7 +63,8 @@ type Service struct {
 
 // New returns a service that refuses to restore until Start.
 func New(p *daemon.Process, groups *group.Set, pins *cluster.Pinner, protections Protections, vms VMs, names PointNames) *Service {
-	return &Service{proc: p, groups: groups, pins: pins, protections: protections, vms: vms, names: names}
+	return &Service{proc: p, groups: groups, pins: pins, protections: protections, vms: vms, names: names,
+		unfinished: index{byGroup: map[ident.GroupID][]string{}}}
 }
 
 // Start continues the recorded restores. The protectors of the VMs must have started.
@@ -58,6 +73,9 @@ func (s *Service) Start() {
 	defer s.mu.Unlock()
 	s.workers = map[string]func(){}
 	s.proc.Closers.Add("restores of machines", s.close)
+	s.loadIndex()
+	s.sweepDue.Store(bool(s.proc.Config.Replication))
+	s.proc.Closers.Every("pins of restores", 5*time.Second, s.sweepPins)
 	for _, uuid := range s.recorded() {
 		s.startWorkerLocked(uuid)
 	}
@@ -97,11 +115,7 @@ func (s *Service) begin(ctx context.Context, g *group.Group, r record) (_ contex
 			return nil, nil, op.Refusal(other.Name)
 		}
 	}
-	op := gate.Op{Kind: gate.RestoreMachine, Subject: uuid, Target: r.Target.Name}
-	if !r.inPlace() {
-		op.Kind = gate.RestoreCopy
-	}
-	ctx, leave, err := g.Gate.Begin(ctx, op)
+	ctx, leave, err := g.Gate.Begin(ctx, r.op())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -120,23 +134,4 @@ func (s *Service) begin(ctx context.Context, g *group.Group, r record) (_ contex
 			s.startWorkerLocked(uuid)
 		}
 	}, nil
-}
-
-// Unfinished reports to the gate of g the restores whose VMs may be half-written.
-func (s *Service) Unfinished(g *group.Group) (ops []gate.Op) {
-	if g.Diverged.Get() != nil { // a read-only group cannot finish a restore, and a failback must be able to replace it
-		return nil
-	}
-	for _, uuid := range s.recorded() {
-		r, err := s.read(uuid) // the worker reports an error
-		if _, released := s.released.Load(uuid); err != nil || released || r.ofServer() || r.Point.Group != g.Path.ID() {
-			continue
-		}
-		op := gate.Op{Kind: gate.UnfinishedRestore, Subject: uuid, Target: r.Target.Name, Advice: r.advice("to finish the restore")}
-		if !r.inPlace() {
-			op.Kind = gate.UnfinishedCopy
-		}
-		ops = append(ops, op)
-	}
-	return ops
 }

@@ -8,11 +8,9 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -30,16 +28,17 @@ func (s *Service) work(ctx context.Context, uuid string) {
 		if errors.Is(err, os.ErrNotExist) {
 			return
 		} else if err != nil {
-			s.proc.Event("error", "machine.restore_failed", fmt.Sprintf("the record of a restore cannot be read: %v. If the VM with the UUID %s is half-restored, "+
-				"it cannot start; repeat its command weir restore", err, uuid))
+			s.workDamaged(ctx, uuid, err)
 			return
 		}
-		if err = s.resume(ctx, r); err == nil {
-			s.released.Store(uuid, true)
+		if r.Canceled {
+			err = s.groups.Cluster.ClearWriting(ctx, r.Point.Group)
+		} else if err = s.resume(ctx, r); err == nil {
+			s.noteEnded(uuid)
 			err = s.copyRestored(ctx, r)
 		}
 		switch {
-		case err == nil:
+		case err == nil, r.Canceled && isFinal(err):
 			s.remove(uuid)
 			return
 		case ctx.Err() != nil:
@@ -49,6 +48,9 @@ func (s *Service) work(ctx context.Context, uuid string) {
 		if isFinal(err) {
 			problem := api.ProblemOf(s.explainFailure(ctx, r, err))
 			s.proc.EventsOf(r.Machine)("error", "machine.restore_failed", api.Steps(problem.Detail, problem.Action))
+			if now, _ := s.read(uuid); now.Canceled {
+				continue
+			}
 			s.removeWhenUnguarded(ctx, r)
 			return
 		}
@@ -77,24 +79,24 @@ func (s *Service) resume(ctx context.Context, r record) error {
 	if err != nil || r.Written && !guarded {
 		return err
 	}
-	m, err := s.find(ctx, r.Point.Group.String(), r.end(), describe.RPCPoint(rpc.FromPoint(r.Point)).Digest)
+	m, err := s.findRecorded(ctx, r)
 	if err == nil && r.inPlace() {
 		err = m.checkHere()
 	}
 	if err != nil {
 		return err
 	}
-	unpin, err := s.pin(ctx, m)
-	if err != nil {
+	if err := s.pin(ctx, r); err != nil {
 		return err
 	}
-	defer unpin()
 	if plan, err := vmrestore.Inspect(ctx, r.Target, m.point); err != nil {
 		return err
 	} else if plan.Missing { // an operator may have deleted it, or this is the other host of a pair
-		return api.Advise(fmt.Errorf("%w: the restore was interrupted, and libvirt has no such VM", api.ErrNotFound), "%s", api.Step("to create it", r.command(r.end())))
+		return api.Advise(fmt.Errorf("%w: the restore was interrupted, and libvirt has no such VM", api.ErrNotFound), "%s", api.Step("to create it", r.repetition()))
 	}
-	_, err = s.write(ctx, m, r, func(api.Progress) {})
+	if _, err = s.write(ctx, m, r, func(api.Progress) {}); err == nil {
+		_ = s.start(ctx, r) // it reports a failure as an event
+	}
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // pauseTime limits the pause of the rounds, in case the record is lost. After it, the guard makes the rounds fail.
@@ -27,10 +28,6 @@ func (s *Service) pause(ctx context.Context, r record, d time.Duration) {
 	}
 }
 
-func (s *Service) pin(ctx context.Context, m machine) (unpin func(), err error) {
-	return s.pins.Pin(ctx, "restore of machine "+m.group.Name, m.point.ID)
-}
-
 // write carries out a stored record until the VM may start. The point must be pinned.
 func (s *Service) write(ctx context.Context, m machine, r record, report func(api.Progress)) (vmrestore.Result, error) {
 	s.pause(ctx, r, pauseTime)
@@ -39,7 +36,7 @@ func (s *Service) write(ctx context.Context, m machine, r record, report func(ap
 			m.point.Disks[i].Near = m.group.Content(d.Volume.GetName())
 		}
 	}
-	result, err := vmrestore.Sync(ctx, r.Target, m.point, vmrestore.Options{Stamp: r.Stamp, Salvage: r.Salvage, Progress: report})
+	result, err := m.sync(ctx, r, report)
 	if rpc.IsUnreachable(err) || rpc.IsTimeout(err) {
 		return result, apierr.FromCluster(err)
 	} else if err != nil {
@@ -49,7 +46,7 @@ func (s *Service) write(ctx context.Context, m machine, r record, report func(ap
 	if err := s.release(ctx, m, r); err != nil {
 		return result, err
 	}
-	s.released.Store(r.Target.UUID, true)
+	s.noteEnded(r.Target.UUID)
 	level, text := "info", fmt.Sprintf("VM %s was restored to %s of machine %s, and %s were written", r.Target.Name, cluster.PointLabel(m.info), r.Machine,
 		humanize.IBytes(uint64(result.Written)))
 	if len(result.Lost) > 0 {
@@ -62,12 +59,44 @@ func (s *Service) write(ctx context.Context, m machine, r record, report func(ap
 	return result, nil
 }
 
+// sync marks the machine and writes its disks. If the VM has run on another host meanwhile, it compares them again.
+func (m machine) sync(ctx context.Context, r record, report func(api.Progress)) (vmrestore.Result, error) {
+	if err := m.mark(ctx, r); err != nil {
+		return vmrestore.Result{}, err
+	}
+	for {
+		before := m.foreignRuns()
+		result, err := vmrestore.Sync(ctx, r.Target, m.point, vmrestore.Options{Stamp: r.Stamp, Salvage: r.Salvage, Progress: report})
+		if err != nil || !r.inPlace() {
+			return result, err
+		}
+		if err = m.refresh(ctx); err == nil {
+			err = m.checkHere()
+		}
+		if err != nil || m.foreignRuns() == before {
+			return result, err
+		}
+	}
+}
+
+// start starts a restored VM, if that was requested.
+func (s *Service) start(ctx context.Context, r record) error {
+	if !r.Start {
+		return nil
+	}
+	err := vmrestore.Start(ctx, r.Target)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("%w: VM %s is restored and verified, but has not started: %v", api.ErrConflict, r.Target.Name, err)
+	s.proc.EventsOf(r.Machine)("error", "machine.restore_failed", err.Error())
+	return api.Advise(err, "%s", api.Step("remove the cause, and start it", shell.Join("virsh", "--connect", r.Target.Libvirt, "start", r.Target.Name)))
+}
+
+// release lets the VM start. The mark ends before the guard, so that no other host takes disks that have run since for half-written.
 func (s *Service) release(ctx context.Context, m machine, r record) error {
 	if r.inPlace() {
-		if err := m.refresh(ctx); err != nil {
-			return err
-		}
-		if err := m.checkHere(); err != nil {
+		if err := m.cluster.ClearWriting(ctx, m.id); err != nil {
 			return err
 		}
 		if err := s.vms.NoteRestored(r.Machine); err != nil {
@@ -92,7 +121,9 @@ func (s *Service) explainFailure(ctx context.Context, r record, cause error) err
 		return fmt.Errorf("%w; VM %s was restored all the same", cause, r.Target.Name)
 	case err == nil && !guarded:
 		s.pause(ctx, r, 0)
-		s.remove(r.Target.UUID)
+		if r.Canceled = true; !r.inPlace() || r.Torn || s.store(r) != nil {
+			s.remove(r.Target.UUID)
+		}
 		return fmt.Errorf("VM %s was not restored: %w", r.Target.Name, cause)
 	}
 	finish := "the gateway tries to finish the restore by itself; to follow or repeat it"

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,8 @@ func Command() *cobra.Command {
 		Use: "restore MACHINE --at POINT", Short: "Put a protected VM or server back to a recovery point or a time", Args: cobra.ExactArgs(1),
 		Long: "Run it at the machine's own gateway. It shows what it will do, and asks first. It saves the VM's present state as a snapshot\n" +
 			"for 30 days, and then writes the differences into the VM's own images. A deleted VM is created again. The VM cannot start\n" +
-			"until the restore is complete, and stays shut off afterwards. Its protection continues.\n\n" +
+			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n\n" +
+			"If the VM's host is lost, run it at another gateway of the same site, or at the reinstalled one, which takes the machine over.\n\n" +
 			"For a physical server, boot a rescue system, and run the command there with --disk for each disk to overwrite.\n\n" +
 			"POINT is a snapshot's name, a point's END, latest, or a time, which selects the newest point that is not after it:\n" + pointtime.Forms + ".",
 		Example: "  weir restore web --at \"yesterday 18:00\" --stop\n  weir restore web --at before-upgrade --as web-old\n" +
@@ -45,6 +47,9 @@ func Command() *cobra.Command {
 	f, in := c.Flags(), &r.request
 	f.StringVar(&r.at, "at", "", "the recovery `POINT`")
 	f.BoolVar(&in.Stop, "stop", false, "shut the VM down if it runs, and power it off if that takes more than a minute")
+	f.BoolVar(&in.Start, "start", false, "start the VM afterwards")
+	f.StringSliceVar(&in.Only, "only", nil, "restore only this `DISK` of the VM, such as vdb; repeatable")
+	f.StringVar(&in.Libvirt, "libvirt", "", "`URI` of libvirt, if this gateway does not protect the VM yet (default: the one that it uses, or qemu:///system)")
 	f.StringVar(&in.As, "as", "", "leave the VM as it is, and create a VM with this `NAME` and its network unplugged")
 	f.StringVar(&in.Directory, "dir", "", "`DIR` for new images (default: that of the VM's first disk, or else libvirt's pool default)")
 	f.StringArrayVar(&r.disks, "disk", nil, "in a rescue system: write a disk of the server to a device of this computer, as `NAME=DEVICE`; repeatable")
@@ -58,6 +63,9 @@ func Command() *cobra.Command {
 func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out api.MachineRestored, err error) {
 	if r.at == "" {
 		return out, api.Advise(fmt.Errorf("%w: give a time, a point or a snapshot with --at", exit.ErrUsage), "to see the points, run: weir snapshot list")
+	}
+	if in := r.request; len(r.disks) > 0 && (in.Start || len(in.Only) > 0 || in.Libvirt != "") {
+		return out, fmt.Errorf("%w: --start, --only and --libvirt apply only to VMs, and cannot be combined with --disk", exit.ErrUsage)
 	}
 	point, err := findPoint(c.Context(), d, args[0], r.at)
 	if err != nil {
@@ -77,12 +85,13 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	if err := r.confirm(c, plan); err != nil || r.request.DryRun {
 		return plan, err
 	}
+	in.Body.Confirm = plan.Confirmation
 	bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
 	defer bar.Close()
 	out, err = client.Follow(c.Context(), d, calls.RestoreMachine, in, bar.Report)
 	if err != nil && !errors.As(err, new(*api.Problem)) { // the gateway has not answered
-		err = api.Advise(err, "the gateway finishes a restore that has begun to write, and the VM cannot start until then. To follow it, repeat the command; "+
-			"to see the outcome, run: weir events")
+		err = api.Advise(err, "the gateway finishes a restore that has begun to write, and the VM cannot start until then. To follow it, repeat the command "+
+			"with --at %s; to see the outcome, run: weir events", in.Body.Point)
 	}
 	return out, err
 }
@@ -99,7 +108,7 @@ func findPoint(ctx context.Context, d *client.Client, machine, at string) (api.S
 	}
 	when, err := lookup.Time(st, at)
 	if errors.Is(err, pointtime.ErrNoTime) {
-		return point, api.Advise(notFound, "to see the machines of this gateway and their points, run: weir snapshot list")
+		return point, api.Advise(notFound, "%s", cmp.Or(api.ProblemOf(notFound).Action, "to see the machines of this gateway and their points, run: weir snapshot list"))
 	} else if err != nil {
 		return point, err
 	}

@@ -49,6 +49,12 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 	case v.Running:
 		p.Line("VM %s is running, so the restore needs --stop.", v.Domain)
 	}
+	if v.AdoptedFrom != "" {
+		p.Line("This gateway will take the machine over from gateway %s, and protect it as VM %s.", v.AdoptedFrom, v.Domain)
+	}
+	if r.request.Start {
+		p.Line("The VM will be started afterwards.")
+	}
 	if v.Undo != "" {
 		p.Line("A snapshot will keep the state before the restore.")
 	} else if overwrites && r.request.As == "" {
@@ -71,7 +77,11 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 			start = shell.Join("virsh", "start", v.Domain)
 		}
 		p.Line("VM %s is restored and verified: %s written, %s received.", v.Domain, output.Size(v.Written), output.Size(v.Received))
-		p.Line("%s", api.Step("To start it", start))
+		if v.Started {
+			p.Line("It has been started.")
+		} else {
+			p.Line("%s", api.Step("To start it", start))
+		}
 	}
 	for _, x := range v.Lost {
 		p.Line("warning: %s are lost, and now read as zeroes", api.VolumeRanges{x}.Text())
@@ -80,6 +90,12 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 		undo := []string{"weir", "restore", v.Machine, "--at", v.Undo}
 		for _, disk := range r.disks {
 			undo = append(undo, "--disk", disk)
+		}
+		for _, disk := range r.request.Only {
+			undo = append(undo, "--only", disk)
+		}
+		if v.Started {
+			undo = append(undo, "--stop", "--start")
 		}
 		p.Line("%s", api.Step("To undo the restore", shell.Join(undo...)))
 	}

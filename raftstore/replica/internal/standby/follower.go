@@ -166,7 +166,9 @@ func (f *follower) detach(final bool) {
 	f.cancel()
 	<-f.done
 	end := f.d.Close
-	if final {
+	if final && f.isReplaced() {
+		end = f.d.Discard
+	} else if final {
 		end = f.d.Detach
 	}
 	err := end()

@@ -1,0 +1,85 @@
+package restoremachine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/intercept/ident"
+)
+
+const noUndoAdvice = "restore beside it with --as NAME, or give up its present state with --no-undo"
+
+func overwritesDisk(d api.RestoredDisk) bool {
+	return d.Action == api.RestoreOverwrite && d.Name != vm.NVRAMDisk
+}
+
+// checkSavable returns an error if the undo snapshot is known to fail.
+func (s *Service) checkSavable(m machine) error {
+	if m.group == nil {
+		return nil
+	}
+	if _, hasProtector := s.vms.Source(m.name); !hasProtector || m.status.Ended() {
+		return api.Advise(fmt.Errorf("%w: machine %s is no longer protected, so its present state cannot be saved", api.ErrConflict, m.name),
+			"protect it again, or "+noUndoAdvice)
+	}
+	if quota := describe.Group(m.seen, s.proc.Clock.Now()).Quota; quota != nil && quota.Full {
+		return api.Advise(fmt.Errorf("%w: machine %s has reached its quota, so its present state cannot be saved", api.ErrConflict, m.name),
+			"raise the quota, or "+noUndoAdvice)
+	}
+	return m.group.CheckReplicating()
+}
+
+// saveState takes the undo snapshot. It does not read the missing and damaged images, none of which the restore overwrites.
+func (s *Service) saveState(ctx context.Context, q *request) error {
+	m, r := q.machine, q.record
+	c, _ := s.vms.Source(r.Machine)
+	lost, err := vm.MissingDisks(ctx, c)
+	lost = append(lost, q.plan.Replaced...)
+	var last vmrestore.Point
+	if err == nil && len(lost) > 0 {
+		last, err = m.newestPoint(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	r.Target.Exclude = slices.Concat(r.Target.Exclude, lost)
+	hide, err := vmrestore.Expose(ctx, r.Target)
+	if err != nil {
+		return err
+	}
+	defer hide()
+	end, err := s.vms.BeginSave(r.Machine, lost, last.Definition)
+	if err != nil {
+		return err
+	}
+	defer end()
+	return s.snapshot(ctx, m.group, r)
+}
+
+// snapshot names a new round. Unlike other snapshots, it waits for its round without a limit, because that reads all disks.
+func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) error {
+	if earlier, _ := s.read(r.Target.UUID); earlier.Written { // this round also copies what that restore wrote
+		defer g.ExpectRestored(earlier.Number)()
+	}
+	s.pause(ctx, r, 0)
+	saved, err := g.MakePoint(ctx, r.Undo, func(ctx context.Context, name string) (ident.Seq, error) {
+		release, err := g.Protector().HoldNewRound(ctx)
+		if err != nil {
+			return 0, err
+		}
+		defer release()
+		end, err := g.Path.Seal(ctx, name)
+		if end != 0 {
+			g.RecordLifetime(name, end, group.Lifetime{Keep: group.SafetyLifetime})
+		}
+		return end, err
+	})
+	return cmp.Or(err, awaitCounted(ctx, g, ident.Seq(saved.Point.End)))
+}
