@@ -224,3 +224,20 @@ func TestReadPointIsCompressed(t *testing.T) {
 		}
 	}
 }
+
+// crossLinked is a disk on which a write beyond the first block also overwrites that block.
+type crossLinked struct{ memory }
+
+func (c crossLinked) WriteAt(p []byte, off int64) error {
+	copy(c.memory, p)
+	return c.memory.WriteAt(p, off)
+}
+
+func TestWriteThatDestroysAnEarlierOne(t *testing.T) {
+	want, disk := random(1, 3*leaf.BlockSize), crossLinked{make(memory, 3*leaf.BlockSize)}
+	clear(want[leaf.BlockSize:][:leaf.BlockSize])
+	s, _ := commit(&pointtest.Provider{}, want, nil)
+	if _, err := s.Apply(t.Context(), disk, must(s.Compare(t.Context(), disk, quiet)), quiet); !errors.Is(err, blocksync.ErrMismatch) {
+		t.Errorf("got %v", err)
+	}
+}

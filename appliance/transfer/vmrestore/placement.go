@@ -80,9 +80,9 @@ func (j *job) planMissing(ctx context.Context, d *disk) error {
 	return j.planCreation(d, s.Path)
 }
 
-// planElsewhere plans a file in place of storage that Weir cannot create, if the operator has named a directory.
+// planElsewhere plans a file in place of storage that Weir cannot create, if the operator has named a directory or the domain is new.
 func (j *job) planElsewhere(ctx context.Context, d *disk, why error) error {
-	if j.target.Directory == "" {
+	if j.target.Directory == "" && !j.Missing {
 		return api.Advise(j.refuse(d.storage, why), "make that storage available with at least %d bytes, or name a directory for a new image with --dir", d.Volume.GetSize())
 	}
 	return j.planNewFile(ctx, d)
@@ -131,11 +131,13 @@ func (j *job) planReplacement(ctx context.Context, d *disk, damage string) error
 	return j.planCreation(d, s.Path)
 }
 
-// planNewFile plans an image at an unused path in the directory for new images.
+// planNewFile plans an image at an unused path, beside the disk's file or in the directory for new images.
 func (j *job) planNewFile(ctx context.Context, d *disk) error {
 	var dir string
 	err := j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) (err error) {
-		dir, err = j.directory(l)
+		if dir = filepath.Dir(d.storage.Path); j.target.Directory != "" || !d.isFile() {
+			dir, err = j.directory(l)
+		}
 		return err
 	})
 	if err != nil {

@@ -43,7 +43,9 @@ func (j *job) matchPlatform(ctx context.Context, l *libvirt.Libvirt) error {
 }
 
 // restores reports whether the target includes the part with a name.
-func (j *job) restores(name string) bool { return !slices.Contains(j.target.Exclude, name) }
+func (j *job) restores(name string) bool {
+	return len(j.target.Only) == 0 && !slices.Contains(j.target.Exclude, name)
+}
 
 func (j *job) matchFirmware(ctx context.Context, l *libvirt.Libvirt) error {
 	root, def := j.domain.root, j.point.Definition

@@ -37,7 +37,7 @@ func runCases(t *testing.T, cases map[string]func(*rig)) {
 	for name, run := range cases {
 		t.Run(name, func(t *testing.T) {
 			r := &rig{t: t, VM: vmtest.New(t, vmtest.Options{Name: name, Libvirt: daemon, Formats: []string{"qcow2", "raw"}, Size: diskBytes, UEFI: true})}
-			r.target = Target{Libvirt: daemon.URI, Name: name, UUID: strings.ReplaceAll(r.virsh("domuuid"), "-", "")}
+			r.target = Target{Libvirt: daemon.URI, Scratch: r.Scratch, Name: name, UUID: strings.ReplaceAll(r.virsh("domuuid"), "-", "")}
 			defer daemon.TryVirsh("undefine", name, "--keep-nvram", "--managed-save")
 			run(r)
 		})

@@ -131,9 +131,9 @@ func changedLayout(r *rig) {
 func missingVM(r *rig) {
 	c := content(1)
 	r.must(os.WriteFile(r.Images[0], random(0, 4096), 0o600))
-	r.wantRefusal(c, Options{}, "not in qcow2 format")
-	r.must(errors.Join(os.Remove(r.Images[0]), os.Remove(r.Images[1]), os.Remove(r.NVRAM)))
+	r.must(errors.Join(os.Remove(r.Images[1]), os.Remove(r.NVRAM)))
 	r.restore(c)
+	r.wantImage(r.Images[0]+".damaged", random(0, 4096))
 	delete(c, "nvram")
 
 	original := r.target
@@ -207,6 +207,9 @@ func fullFileSystem(r *rig) {
 	image := filepath.Join(dir, "hdb")
 	r.edit(r.Images[1], image)
 	r.wantRefusal(content(1), Options{}, "the restore of VM space")
+	if _, err := Inspect(r.t.Context(), r.target, r.commit(content(1))); !strings.Contains(fmt.Sprint(err), "the restore of VM space") {
+		r.t.Errorf("the dry run returned %v", err)
+	}
 	r.must(os.WriteFile(image, random(0, diskBytes), 0o600))
 	r.restore(content(1)) // overwriting needs no space
 }
