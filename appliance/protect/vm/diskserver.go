@@ -158,8 +158,11 @@ func (s *DiskServer) export(ctx context.Context, access Access, size int64) erro
 			return err
 		}
 	}
-	address := qmp.Args{"type": "unix", "data": qmp.Args{"path": s.Place.Address}}
-	if err := s.vm.monitor(ctx, "nbd-server-start", qmp.Args{"addr": address}, nil); err != nil {
+	listen := qmp.Args{"addr": qmp.Args{"type": "unix", "data": qmp.Args{"path": s.Place.Address}}}
+	if access == Writing { // the socket may exist for days
+		listen["max-connections"] = 1
+	}
+	if err := s.vm.monitor(ctx, "nbd-server-start", listen, nil); err != nil {
 		return err
 	}
 	name := s.Place.Export

@@ -75,7 +75,10 @@ func (j *job) pair(drives []*drive, disks []*disk) []*disk {
 	for _, same := range []func(*drive, *disk) bool{
 		func(v *drive, d *disk) bool { return v.ID == d.id && !j.Missing },
 		func(v *drive, d *disk) bool { return j.byName && v.Serial != "" && v.Serial == d.hardware.Serial },
-		func(v *drive, d *disk) bool { return v.Name == d.Name && (j.byName || d.Name == vm.NVRAMDisk) },
+		func(v *drive, d *disk) bool {
+			otherSerial := v.Serial != "" && d.hardware.Serial != "" // equal ones are paired already
+			return v.Name == d.Name && (j.byName && !otherSerial || d.Name == vm.NVRAMDisk)
+		},
 	} {
 		for _, v := range drives {
 			i := slices.IndexFunc(disks, func(d *disk) bool { return same(v, d) })
