@@ -129,7 +129,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status
 	s.overview.UnprotectedVMs, s.overview.ClusterFacts = s.vms.Unprotected, s.machines.ClusterFacts
 	s.machines.Plans, s.machines.Protections, s.machines.Unprotected = s.plans.Summaries, s.protections, s.vms.Unprotected
-	s.machines.Home = s.vms.Home
+	s.machines.Home = s.failbacks.Home
 	s.verifier = verify.New(c, groups, s.alerting)
 	s.scrubber = scrub.New(p, c, groups, s.clones, s.alerting)
 	s.alerting.OverdueScrubs = func() map[string]string { return s.scrubber.Overdue(s.clusterNode.Raft) }

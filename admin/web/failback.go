@@ -61,7 +61,8 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 	next := failbackActions{Scope: scope, Active: run != nil && run.Ended.IsZero(), AtNode: v.atNode(), Admin: v.viewer.MayAdminister()}
 	if next.Active {
 		next.Scope, next.Held = run.FailbackScope, run.Stage == api.StageHeld
-		next.Cancelable = slices.Contains([]string{api.StageWaiting, api.StageCopying, api.StageHeld, api.StageStopping}, run.Stage)
+		next.Cancelable = slices.Contains([]string{api.StageWaiting, api.StageCopying, api.StageHeld, api.StageStopping}, run.Stage) ||
+			run.Stage == api.StageStarting && run.Action != ""
 		for _, gateway := range run.WaitsFor {
 			next.Awaited = append(next.Awaited, v.gatewayLink(list, gateway))
 		}

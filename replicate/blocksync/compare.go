@@ -29,7 +29,8 @@ type SparseReader interface {
 
 // Difference is the set of blocks in which a disk differs from a Source.
 type Difference struct {
-	Compared int64 // bytes that were hashed to find it
+	Compared int64      // bytes that were hashed to find it
+	Found    leaf.State // of the disk as it is; only from Compare
 
 	data, zero roaring64.Bitmap // the blocks, by their content at the point
 	state      leaf.State       // of the disk without these blocks
@@ -109,6 +110,7 @@ func (s *Source) difference(ctx context.Context, disk SparseReader, changes *Cha
 		d.data.Or(&step.data)
 		d.zero.Or(&step.zero)
 		d.state, d.Compared = d.state.Plus(step.state), d.Compared+step.Compared
+		d.Found = d.Found.Plus(step.Found)
 		done += step.equal + step.Bytes()
 		progress(min(done, s.size))
 	})
@@ -183,7 +185,7 @@ func (s *Source) compareBatch(ctx context.Context, dst Destination, blocks []int
 	d := &Difference{Compared: int64(len(blocks)) * leaf.BlockSize, size: dst.Size}
 	for i, b := range blocks {
 		if !counted {
-			d.state = d.state.Replace(s.volume, uint64(b), 0, have[i])
+			d.Found = d.Found.Replace(s.volume, uint64(b), 0, have[i])
 		}
 		if _, found := slices.BinarySearch(data, b); found {
 			d.data.Add(uint64(b))
@@ -195,6 +197,7 @@ func (s *Source) compareBatch(ctx context.Context, dst Destination, blocks []int
 		}
 		d.state = d.state.Replace(s.volume, uint64(b), have[i], 0)
 	}
+	d.state = d.state.Plus(d.Found)
 	return d, err
 }
 

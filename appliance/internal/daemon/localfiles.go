@@ -8,6 +8,9 @@ import (
 // PairDir is the subdirectory of the data directory that holds this machine's own state in a pair.
 const PairDir = "pair"
 
+// SavedBlocksDir is the subdirectory in which a failback saves blocks if the host has no directory for images.
+const SavedBlocksDir = "saved-blocks"
+
 // localFiles are the patterns, as in path.Match, of the names in the data directory that belong to one machine.
 var localFiles = []string{
 	"lock",
@@ -17,6 +20,8 @@ var localFiles = []string{
 	"traces",     // recorded for analysis
 	"provider",   // remains if the directory was used by weir up
 	"lost+found", // if the data directory is the root of a file system
+
+	SavedBlocksDir, // they belong to the disks of this machine
 
 	"import-*", ".weir-doctor-*", // temporary files
 	"groups/*/accept-loss", "groups/*/start-empty", "access/start-empty", // created by the administrator for one start

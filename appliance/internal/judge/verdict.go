@@ -31,6 +31,7 @@ func Machine(f Facts) Verdict {
 	}
 	j.checkRefusedDeletion()
 	j.checkRounds()
+	j.checkFailback()
 	j.checkSuspect()
 	j.checkEvidence()
 	j.add(finding{effect: effect{recovery: api.RecoveryReady, state: api.MachineProtected}})

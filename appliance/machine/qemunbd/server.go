@@ -27,6 +27,7 @@ type Options struct {
 	Image     map[string]any // QEMU's block options, in which no character of a path has a special meaning
 	Writable  bool           // for one client; a read-only image may have eight
 	OneClient bool           // removes the socket after Connect, so that a crash leaves no file
+	Object    string         // an argument for --object, such as a secret
 
 	// Connect is called until it succeeds. Its context ends with the server, which exits when its last client has left.
 	Connect func(context.Context, client.Place) error
@@ -79,6 +80,9 @@ func serve(ctx context.Context, opt Options, socket string) error {
 	args, signal := []string{"--read-only", "--shared=8"}, syscall.SIGKILL
 	if opt.Writable { // the image must be closed in order
 		args, signal = nil, syscall.SIGTERM
+	}
+	if opt.Object != "" {
+		args = append(args, "--object", opt.Object)
 	}
 	cmd := exec.CommandContext(ctx, "qemu-nbd", append(args, "--socket="+socket, "json:"+string(image))...)
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(signal) }, time.Minute

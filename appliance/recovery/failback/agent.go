@@ -72,13 +72,13 @@ func (a *Agent) Runs() (_ []api.FailbackRun, current bool) {
 	return a.state.Runs, a.fetched.After(a.changed) && time.Since(a.fetched) < 2*pollActive
 }
 
-// Find returns a failback as of the latest exchange, or the zero value if that did not list it. Such a failback counts as over only if
+// Find returns the newest matching failback as of the latest exchange, or the zero value if that did not list it. Such a failback counts as over only if
 // there has been an exchange since the start and the latest Retry.
-func (a *Agent) Find(id string) (_ api.FailbackRun, over bool) {
+func (a *Agent) Find(matches func(api.FailbackRun) bool) (_ api.FailbackRun, over bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, r := range a.state.Runs {
-		if r.ID == id {
+		if matches(r) {
 			return r, !r.Ended.IsZero()
 		}
 	}
@@ -193,7 +193,7 @@ func (a *Agent) receive(ctx context.Context, sent Report, began time.Time, s Sta
 }
 
 func (a *Agent) do(ctx context.Context, at *attempt) (Result, error) {
-	if slices.Contains([]Task{Compare, Save, Copy, Adopt}, at.order.Task) {
+	if slices.Contains([]Task{Compare, Save, Copy, CatchUp, Adopt}, at.order.Task) {
 		select {
 		case a.reads <- struct{}{}:
 			defer func() { <-a.reads }()

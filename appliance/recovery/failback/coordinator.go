@@ -57,6 +57,7 @@ type Order struct {
 	Role     Role   `json:"role"`
 	Task     Task   `json:"task,omitempty"` // empty while none is due
 	Canceled bool   `json:"canceled,omitempty"`
+	Hold     bool   `json:"hold,omitempty"`
 	Facts
 }
 
@@ -131,10 +132,10 @@ func (c *Coordinator) update(ctx context.Context, change func(all *records, now 
 
 func (c *Coordinator) announce(r *Record) {
 	level := "info"
-	if r.Canceled != "" {
+	if r.reason() != "" {
 		level = "warning"
 	}
-	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.Title(), r.stage(), r.Canceled), ": "))
+	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.Title(), r.stage(), r.reason()), ": "))
 }
 
 // Begin records a new failback, for which it calls create. If the scope already has an unfinished one, it only changes its hold.
@@ -171,20 +172,30 @@ func (r *Record) repeat(in api.FailbackRequest) error {
 	refuse := func(why, advice, flag string) error {
 		return api.Advise(fmt.Errorf("%w: the failback of %s %s", api.ErrConflict, r.Title(), why), "%s", api.Step(advice, r.Command()+flag))
 	}
-	for _, to := range in.To {
-		home := to[strings.LastIndex(to, "=")+1:]
-		if !slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Home == home }) {
-			return refuse("has already begun with other hosts", "to choose the hosts again, first run", " --cancel")
-		}
-	}
 	switch {
-	case r.Canceled != "":
+	case !r.hasHomes(in.To):
+		return refuse("has already begun with other hosts", "to choose the hosts again, first run", " --cancel")
+	case r.reason() != "":
 		return refuse("is still being canceled", "to see its progress", " --status")
 	case in.Hold && !r.Stopping.IsZero():
 		return refuse("has already begun to shut the machines down", "to keep them at the standby site", " --cancel")
 	}
 	r.Hold = in.Hold
 	return nil
+}
+
+// hasHomes reports whether the values of FailbackRequest.To name only the homes that the machines have.
+func (r *Record) hasHomes(to []string) bool {
+	homes := map[string]string{}
+	for _, text := range to {
+		i := strings.Index(text, "=")
+		old, home := text[:max(i, 0)], text[i+1:]
+		if !slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Home == home }) {
+			return false
+		}
+		homes[old] = home
+	}
+	return !slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Home != cmp.Or(homes[cmp.Or(m.Replaces, m.Home)], homes[""], m.Home) })
 }
 
 func (all records) checkIdle(group string) error {
@@ -201,10 +212,17 @@ func (c *Coordinator) Runs() []api.FailbackRun {
 	return all.state(Caller{Node: true}).Runs
 }
 
-// Abandon ends a failback at any stage, and leaves its machines as they are.
+// Abandon ends a failback at any stage, and leaves its machines as they are. If a retreat is waiting for home gateways, Abandon gives
+// up only that wait.
 func (c *Coordinator) Abandon(ctx context.Context, id string) error {
 	_, err := c.update(ctx, func(all *records, now time.Time) error {
-		if r := all.find(func(r *Record) bool { return r.ID == id && r.Ended.IsZero() }); r != nil {
+		switch r := all.find(func(r *Record) bool { return r.ID == id && r.Ended.IsZero() }); {
+		case r == nil:
+		case len(r.unconfirmed()) > 0:
+			for _, m := range r.unconfirmed() {
+				m.finish(Retract, AtHome, now)
+			}
+		default:
 			r.cancel("an operator gave it up at the stage " + r.stage() + ", and its machines were left as they were")
 			r.Ended = now
 		}
@@ -224,7 +242,7 @@ func (c *Coordinator) Exchange(ctx context.Context, caller Caller, in Report) (S
 	all, err := c.update(ctx, func(all *records, now time.Time) error {
 		for _, r := range *all {
 			if r.ID == in.Cancel && len(r.describe(caller, now).Machines) > 0 {
-				if err := r.requestCancel(caller); err != nil {
+				if err := r.requestCancel(caller, now); err != nil {
 					return err
 				}
 			}
@@ -251,7 +269,7 @@ func (all records) state(caller Caller) (s State) {
 		}
 		for _, m := range r.Machines {
 			role, involved := r.roleOf(caller, m)
-			o := Order{Failback: r.ID, Plan: r.Plan, Role: role, Canceled: r.Canceled != "", Facts: m.Facts}
+			o := Order{Failback: r.ID, Plan: r.Plan, Role: role, Canceled: r.Canceled != "" || m.retreating(), Hold: r.Hold, Facts: m.Facts}
 			if t := r.due(m, role, now); t != nil {
 				o.Task = t.name
 			}

@@ -11,11 +11,14 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// reason says why the failback was canceled for some or all machines.
+func (r *Record) reason() string { return cmp.Or(r.Canceled, r.retreatReason()) }
+
 func (r *Record) stage() string {
 	switch {
-	case r.Canceled != "" && r.Ended.IsZero():
+	case r.reason() != "" && r.Ended.IsZero():
 		return api.StageCanceling
-	case r.Canceled != "":
+	case r.reason() != "":
 		return api.StageCanceled
 	case !r.Ended.IsZero():
 		return api.StageDone
@@ -35,7 +38,10 @@ func (r *Record) stage() string {
 
 // HowToEnd returns the advice for an operator whom an unfinished failback is holding up.
 func HowToEnd(scope api.FailbackScope, stage string) string {
-	if stage == api.StageCanceling || stage == api.StageStarting || stage == api.StageCleaning {
+	if stage == api.StageStarting {
+		return api.Step("wait for its end; if a machine cannot start at home, start it at the standby site again", scope.Command()+" --cancel")
+	}
+	if stage == api.StageCanceling || stage == api.StageCleaning {
 		return api.Step("wait for its end; only if one of its hosts is lost, give it up at a provider node", scope.Command()+" --cancel --force")
 	}
 	return api.Step("wait for its end, or cancel it", scope.Command()+" --cancel")
@@ -57,12 +63,14 @@ func (r *Record) unauthorized() (gateways []string) {
 
 // describe returns the failback with the machines that the caller may see.
 func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
-	out := api.FailbackRun{ID: r.ID, FailbackScope: r.FailbackScope, Node: r.Node, Stage: r.stage(), Reason: r.Canceled, Started: r.Started, Ended: r.Ended}
+	out := api.FailbackRun{ID: r.ID, FailbackScope: r.FailbackScope, Node: r.Node, Stage: r.stage(), Reason: r.reason(), Started: r.Started, Ended: r.Ended}
 	if gateways := r.unauthorized(); len(gateways) > 0 && r.Ended.IsZero() {
 		out.WaitsFor = gateways
 		out.Action = api.Step("to authorize the failback, run at "+english.PluralWord(len(gateways), "gateway", "")+" "+english.WordSeries(gateways, "and"), r.Command())
 	} else if out.Stage == api.StageHeld {
 		out.Action = api.Step("to shut the machines down and start them at home, run at node "+r.Node, r.Command())
+	} else {
+		out.Action = r.retreatAction(now)
 	}
 	stopped := r.latest(Stop)
 	for _, m := range r.Machines {
@@ -79,7 +87,7 @@ func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 
 func (r *Record) describeMachine(m *Machine, now time.Time) api.FailbackMachine {
 	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent}
-	for _, t := range r.tasks() {
+	for _, t := range r.tasks(m) {
 		if m.has(t.name) {
 			out.Finished = append(out.Finished, string(t.name))
 		} else if due := r.due(m, t.role, now); due != nil && due.name == t.name && r.Ended.IsZero() {

@@ -9,7 +9,8 @@
 //
 //   - The switch and a cancellation are changes of the same record, so only one of them happens, and for all machines.
 //   - The switch needs every machine to be powered off at the standby site, and its images at home to equal its last point.
-//   - No machine starts at home before the switch, and none starts at the standby site after it.
+//   - No machine starts at home before the switch. Its domain at the standby site stays until it has started. After the switch, that
+//     domain starts only in a retreat, once the home gateway has ended its [Permit] or an operator has declared that host lost.
 //   - An order is only a request. A [Gateway] changes a VM only under a [Permit] in its own data directory, and saves the unsent writes
 //     before it overwrites an image, whatever the orders say.
 package failback

@@ -117,7 +117,7 @@ func TestOrdersNeedAPermit(t *testing.T) {
 		expectNoEffect := func(when string, except ...Task) {
 			synctest.Wait()
 			before := s.effects
-			for _, task := range slices.Concat(forward, backward) {
+			for _, task := range slices.Concat(forward, backward, retreatTasks) {
 				for _, role := range roles {
 					if !slices.Contains(except, task.name) {
 						s.gateways["gw1"].Execute(t.Context(), Order{Failback: "first", Role: role, Task: task.name, Facts: Facts{Group: "db"}}, nil)
@@ -188,4 +188,29 @@ func FuzzRecord(f *testing.F) {
 		}
 		all.state(node)
 	})
+}
+
+func TestPreflightKeepsMachinesRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSites(t, nil)
+		s.locked(func() { s.vms["db"].unfit = true })
+		s.begin("first", shop)
+		s.authorize("gw1", "gw2")
+		s.expectWaiting(api.StageCopying, "")
+		s.coordinator.update(t.Context(), func(all *records, now time.Time) error {
+			(*all)[0].advance(now.Add(patience)) // web must catch up again
+			return nil
+		})
+		s.locked(func() { s.vms["db"].unfit = false })
+		s.expect(s.awaitEnd().Stage == api.StageDone && s.vms["web"].rechecks == 1, "%+v", s.run())
+	})
+}
+
+func TestRepeatedRequestWithOtherHosts(t *testing.T) {
+	r := Record{Machines: []*Machine{{Facts: Facts{Home: "gw3"}, Replaces: "gw1"}, {Facts: Facts{Home: "gw2"}}}}
+	for to, same := range map[string]bool{"": true, "gw1=gw3": true, "gw2 gw1=gw3": true, "gw3": false, "gw2=gw3": false, "gw1=gw2": false, "gw1=gw4": false} {
+		if err := r.repeat(api.FailbackRequest{To: strings.Fields(to)}); (err == nil) != same {
+			t.Errorf("--to %s: %v", to, err)
+		}
+	}
 }

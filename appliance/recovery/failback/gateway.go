@@ -18,6 +18,12 @@ type Images interface {
 	// Sync makes the images equal to a point, or to the newest one for the zero point, and verifies them. The VM cannot be started
 	// from then on.
 	Sync(ctx context.Context, p Permit, point api.Point, report func(api.Progress)) error
+	// Recheck is like Sync for the newest point, but compares those images in full that another host could have written unnoticed.
+	Recheck(ctx context.Context, p Permit, report func(api.Progress)) error
+	// Preflight returns an error unless the host has all that the rest of the failback and the start of the VM need.
+	Preflight(ctx context.Context, p Permit) error
+	// Retract reverses a Release that has failed. It changes nothing if the VM is running.
+	Retract(ctx context.Context, p Permit) (running bool, _ error)
 	// Release lets the VM run again, and starts it if run is set. It fails unless the cluster says that the machine lives here.
 	Release(ctx context.Context, p Permit, run bool) error
 	// Adopt returns when this gateway protects the VM.
@@ -53,7 +59,52 @@ type Gateway struct {
 	Images  Images
 	Guests  Guests
 
-	mu sync.Mutex // held while a permit is replaced
+	mu        sync.Mutex        // held while a permit is replaced
+	busy      map[string]*work  // by group
+	rechecked map[string]string // by group, the failback in which Images.Recheck has succeeded since the end of the hold
+}
+
+// work is the task or the Reclaim that is using a machine.
+type work struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// acquire waits until nothing else uses the machine of a group. With interrupt, it cancels the present user.
+func (g *Gateway) acquire(ctx context.Context, group string, interrupt bool) (_ context.Context, release func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for other := g.busy[group]; other != nil; other = g.busy[group] {
+		if interrupt {
+			other.cancel()
+		}
+		g.mu.Unlock()
+		<-other.done
+		g.mu.Lock()
+	}
+	if g.busy == nil {
+		g.busy, g.rechecked = map[string]*work{}, map[string]string{}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	w := &work{cancel, make(chan struct{})}
+	g.busy[group] = w
+	return ctx, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		cancel()
+		delete(g.busy, group)
+		close(w.done)
+	}
+}
+
+// Reclaim ends a permit without the cluster, and then calls use while no task runs for the machine.
+func (g *Gateway) Reclaim(ctx context.Context, p Permit, use func(context.Context) error) error {
+	ctx, release := g.acquire(ctx, p.Group, true)
+	defer release()
+	if err := g.enter(p, ended); err != nil {
+		return err
+	}
+	return use(ctx)
 }
 
 // Permitted reports whether the failback of an order has been authorized.
@@ -62,29 +113,32 @@ func (g *Gateway) Permitted(o Order) bool {
 	return err == nil && p.covers(o)
 }
 
-// Permit authorizes the failback of an order to change a VM.
+// Permit authorizes the failback of an order to change a VM. A repeated call changes only the directory.
 func (g *Gateway) Permit(o Order, d Domain) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	earlier, _ := g.Permits.Load(o.Group) // a damaged permit is replaced
 	if earlier.covers(o) {
-		return nil
+		earlier.Domain.Dir = d.Dir
+		return g.Permits.Store(earlier)
 	}
 	d.Create = d.Create || earlier.Domain.Create
-	return g.Permits.Store(Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Role: o.Role, Domain: d, Phase: granted, Unsent: earlier.Unsent})
+	return g.Permits.Store(Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Name: o.Name, Plan: o.Plan, Role: o.Role,
+		Domain: d, Phase: granted, Unsent: earlier.Unsent})
 }
 
 // enter stores p with a new phase, unless a later failback has replaced it.
 func (g *Gateway) enter(p Permit, phase Phase) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch now, err := g.Permits.Load(p.Group); {
+	now, err := g.Permits.Load(p.Group)
+	switch {
 	case err != nil || now.Failback == p.Failback && now.Phase == phase:
 		return err
 	case now.Failback != p.Failback:
 		return ErrUnauthorized
 	}
-	p.Phase = phase
+	p.Phase, p.Domain.Dir = phase, now.Domain.Dir
 	return g.Permits.Store(p)
 }
 
@@ -97,6 +151,7 @@ var allowed = map[Role]map[Task][]Phase{
 		Finish:   {saved, complete},
 		Start:    {complete, started},
 		Adopt:    {started, ended},
+		Retract:  {complete, started, ended},
 		Withdraw: {granted, saved, complete, started, ended},
 	},
 	AtStandby: {
@@ -111,6 +166,8 @@ var allowed = map[Role]map[Task][]Phase{
 
 // Execute is the Executor of a gateway.
 func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress)) (Result, error) {
+	ctx, release := g.acquire(ctx, o.Group, false)
+	defer release()
 	if o.Task == Compare && o.Role == AtStandby && !g.Permitted(o) {
 		d, planned, err := g.Guests.Find(ctx, o)
 		if err == nil && planned {
@@ -121,12 +178,18 @@ func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress
 		}
 	}
 	switch p, err := g.Permits.Load(o.Group); {
+	case err != nil && o.Task == Withdraw: // a damaged permit allows nothing
+		return Result{}, nil
 	case err != nil:
 		return Result{}, err
-	case !p.covers(o) && o.Canceled: // nothing was changed
+	case !p.covers(o) && o.Canceled && o.Task != Retract: // nothing was changed
 		return Result{}, nil
 	case !p.covers(o):
 		return Result{}, ErrUnauthorized
+	case p.Phase == ended && !slices.Contains(allowed[p.Role][o.Task], ended):
+		scope := api.FailbackScope{Plan: o.Plan, Machine: o.Name}
+		return Result{}, api.Advise(fmt.Errorf("%w: this gateway has ended its part in the failback of machine %s", api.ErrConflict, p.Machine), "%s",
+			api.Step("to cancel the failback", scope.Command()+" --cancel"))
 	case !slices.Contains(allowed[p.Role][o.Task], p.Phase):
 		return Result{}, fmt.Errorf("%w: machine %s was left unchanged, because this gateway's record is in the phase %s, which does not allow the task %.20q",
 			api.ErrConflict, p.Machine, p.Phase, o.Task)
@@ -154,9 +217,14 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 			p.Unsent, err = g.Images.Save(ctx, p, o.Base, report)
 		}
 		return Result{Unsent: p.Unsent}, g.enterAfter(err, p, saved)
-	case Copy, CatchUp:
+	case Copy:
 		err = g.converge(ctx, p, report)
+	case CatchUp:
+		err = g.catchUp(ctx, p, report)
 	case Follow:
+		if o.Hold {
+			g.swapRechecked(p.Group, "")
+		}
 		err = g.Images.Sync(ctx, p, api.Point{}, report)
 	case Finish:
 		if p.Phase == saved {
@@ -170,11 +238,44 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 		err = g.Images.Adopt(ctx, p, report)
 		p.Unsent, p.Domain.Create = api.UnsentWrites{}, false // only a canceled failback passes them on to the next one
 		err = g.enterAfter(err, p, ended)
+	case Retract:
+		running := p.Phase == started
+		if !running {
+			running, err = g.Images.Retract(ctx, p)
+		}
+		if running || err != nil {
+			return Result{Running: running}, err
+		}
+		fallthrough
 	case Withdraw:
 		g.Images.Unpin(p)
 		err = g.enter(p, ended)
 	}
 	return Result{}, err
+}
+
+// catchUp is the last task before the downtime. It is repeated while other machines take long, but then without the full comparison,
+// so that two large machines cannot keep each other waiting forever.
+func (g *Gateway) catchUp(ctx context.Context, p Permit, report func(api.Progress)) error {
+	rechecked := g.swapRechecked(p.Group, "") == p.Failback
+	err := g.Images.Preflight(ctx, p)
+	if err == nil && !rechecked {
+		err = g.Images.Recheck(ctx, p, report)
+	}
+	if err == nil {
+		err = g.converge(ctx, p, report)
+	}
+	if err == nil {
+		g.swapRechecked(p.Group, p.Failback)
+	}
+	return err
+}
+
+func (g *Gateway) swapRechecked(group, failback string) (before string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	before, g.rechecked[group] = g.rechecked[group], failback
+	return before
 }
 
 // shortSync is the duration of a copy after which little is left for the next one.

@@ -8,7 +8,9 @@ import (
 type Permit struct {
 	Failback string `json:"failback"`
 	Group    string `json:"group"`
-	Machine  string `json:"machine"` // the name of its group
+	Machine  string `json:"machine"`        // the name of its group
+	Name     string `json:"name,omitempty"` // of the machine in the cluster
+	Plan     string `json:"plan,omitempty"`
 	Role     Role   `json:"role"`
 	Domain   Domain `json:"domain"`
 	Phase    Phase  `json:"phase"`
@@ -23,11 +25,12 @@ type Domain struct {
 	Libvirt string   `json:"libvirt"`
 	UUID    string   `json:"uuid"` // 32 hexadecimal digits
 	Exclude []string `json:"exclude,omitempty"`
-	Dir     string   `json:"dir,omitempty"` // for new images
+	Dir     string   `json:"dir,omitempty"` // for new images and saved blocks
 
 	// Create means that the host did not have the VM. The other fields are only for that case.
 	Create    bool   `json:"create,omitempty"`
 	Name      string `json:"name,omitempty"`
+	Confirmed string `json:"confirmed,omitempty"` // identifies the resources in its definition that the administrator has seen
 	Autostart bool   `json:"autostart,omitempty"`
 }
 
@@ -61,6 +64,17 @@ type Permits interface {
 
 // Open reports whether p still allows a change of its VM.
 func (p Permit) Open() bool { return p.Failback != "" && p.Phase != ended }
+
+// Writes reports whether p lets the gateway write images at home, now or later.
+func (p Permit) Writes() bool { return p.Role == AtHome && (p.Phase == granted || p.Phase == saved) }
+
+// In reports whether p belongs to a machine or a plan.
+func (p Permit) In(scope api.FailbackScope) bool {
+	if scope.Plan != "" {
+		return p.Plan == scope.Plan
+	}
+	return p.Machine == scope.Machine || p.Name == scope.Machine
+}
 
 func (p Permit) covers(o Order) bool {
 	return p.Failback != "" && p.Failback == o.Failback && p.Role == o.Role

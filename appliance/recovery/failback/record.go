@@ -32,6 +32,9 @@ type Machine struct {
 	Step  int     `json:"step"`                    // machines start in ascending order of their steps
 	Delay float64 `json:"delay_seconds,omitempty"` // between its start and that of the next step
 
+	Replaces string    `json:"replaces,omitempty"` // its earlier home, if the request has named another one
+	Retreat  time.Time `json:"retreat,omitzero"`   // when its failback was canceled after the switch
+
 	Done     map[Task]time.Time `json:"done,omitempty"`
 	Activity map[Role]Activity  `json:"activity,omitempty"`
 }
@@ -61,13 +64,14 @@ type Disk struct {
 	Path   string `json:"path"`
 }
 
-// Result holds the outputs of tasks. Each field is set by one task.
+// Result holds the outputs of tasks.
 type Result struct {
-	Protector string           `json:"protector,omitempty"` // Prepare: the gateway at the standby site
-	Base      string           `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
-	Unsent    api.UnsentWrites `json:"unsent,omitzero"`     // Save
-	Running   bool             `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again
-	Last      api.Point        `json:"last,omitzero"`       // Seal: the point that has all writes
+	Protector string            `json:"protector,omitempty"` // Prepare: the gateway at the standby site
+	Base      string            `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
+	DiskIDs   map[string]string `json:"disk_ids,omitempty"`  // Prepare: the identities of the disks in that snapshot, by volume
+	Unsent    api.UnsentWrites  `json:"unsent,omitzero"`     // Save
+	Running   bool              `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again; Retract: it runs at home
+	Last      api.Point         `json:"last,omitzero"`       // Seal: the point that has all writes
 }
 
 // Activity describes a task that is not finished.
@@ -126,7 +130,7 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 	}
 	switch u.Task {
 	case Prepare:
-		m.Protector, m.Base = u.Result.Protector, u.Result.Base
+		m.Protector, m.Base, m.DiskIDs = u.Result.Protector, u.Result.Base, u.Result.DiskIDs
 	case Save:
 		unsent := u.Result.Unsent
 		m.Unsent = api.UnsentWrites{Bytes: unsent.Bytes, Snapshot: clip(unsent.Snapshot)}
@@ -135,13 +139,22 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 		}
 	case Stop:
 		m.Running = u.Result.Running
+	case Retract:
+		if u.Result.Running { // it has started after all, and may have newer writes than the standby site
+			m.Retreat, m.Activity = time.Time{}, nil
+			return
+		}
 	case Seal:
 		m.Last = api.Point{End: u.Result.Last.End, Digest: clip(u.Result.Last.Digest)}
 	}
+	m.finish(u.Task, role, now)
+}
+
+func (m *Machine) finish(t Task, role Role, now time.Time) {
 	if m.Done == nil {
 		m.Done = map[Task]time.Time{}
 	}
-	m.Done[u.Task] = now
+	m.Done[t] = now
 	delete(m.Activity, role)
 }
 
@@ -160,7 +173,7 @@ func (r *Record) advance(now time.Time) {
 			r.Ended = now
 		}
 	case !r.Switched.IsZero():
-		if r.all(Drop, Recycle, Tidy) {
+		if r.all(Tidy) && !slices.ContainsFunc(r.Machines, func(m *Machine) bool { return !m.retreating() && !m.has(Recycle) }) {
 			r.Ended = now
 		}
 	case r.all(Finish):
@@ -193,9 +206,12 @@ func (r *Record) cancel(reason string) {
 }
 
 // requestCancel cancels the failback, unless that is too late.
-func (r *Record) requestCancel(by Caller) error {
+func (r *Record) requestCancel(by Caller, now time.Time) error {
 	switch {
 	case r.Canceled != "":
+	case r.startStalled(now, 0):
+		r.retreat(now)
+	case r.retreatReason() != "":
 	case !r.Switched.IsZero():
 		return api.Advise(fmt.Errorf("%w: the failback of %s cannot be canceled, because its machines have been switched to their home hosts", api.ErrConflict, r.Title()),
 			"%s", api.Step("to see its progress", r.Command()+" --status"))

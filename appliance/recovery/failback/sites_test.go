@@ -18,6 +18,8 @@ type simulatedVM struct {
 	away, home           bool   // where it runs
 	written, head, image uint64 // at the standby site, in the newest point, and in the images at home
 	deaf                 bool   // it ignores the request to shut down
+	unfit, broken        bool   // at home, its preflight or its start fails
+	rechecks             int
 	startedAt            time.Time
 
 	named, saved, handedOver, undefined, adopted, dropped, recycled bool
@@ -150,7 +152,7 @@ func (s *sites) awaitEnd() api.FailbackRun {
 	s.locked(func() {
 		for name, v := range s.vms {
 			home := v.home && v.adopted && v.dropped && v.recycled
-			s.expect(run.Stage == api.StageDone && home || run.Stage == api.StageCanceled && v.away && !v.handedOver, "%s, and %s is %+v", run.Stage, name, *v)
+			s.expect((run.Stage == api.StageDone || v.step == 1 && s.vms["web"].broken) && home || run.Stage == api.StageCanceled && v.away && !v.handedOver, "%s, and %s is %+v", run.Stage, name, *v)
 		}
 	})
 	return run
@@ -217,6 +219,8 @@ func (h host) atNode(_ context.Context, o Order, _ func(api.Progress)) (Result, 
 				h.expect(!other.away && other.image == other.written, "switched while %s is %+v", name, *other)
 			}
 			v.handedOver = true
+		case TakeBack:
+			v.handedOver = false
 		case Recycle:
 			h.expect(v.undefined, "the disks of %s were recycled under its domain", o.Name)
 			v.recycled = true
@@ -254,7 +258,31 @@ func (h host) Sync(_ context.Context, p Permit, point api.Point, _ func(api.Prog
 	})
 }
 
+func (h host) Recheck(_ context.Context, p Permit, _ func(api.Progress)) error {
+	h.locked(func() { h.vms[p.Group].rechecks++ })
+	return nil
+}
+
+func (h host) failIf(cause *bool) (err error) {
+	h.locked(func() {
+		if *cause {
+			err = errors.New("an ISO file is missing")
+		}
+	})
+	return err
+}
+
+func (h host) Preflight(_ context.Context, p Permit) error { return h.failIf(&h.vms[p.Group].unfit) }
+
+func (h host) Retract(_ context.Context, p Permit) (running bool, _ error) {
+	err := h.effect(p.Group, func(v *simulatedVM) { running = v.home })
+	return running, err
+}
+
 func (h host) Release(_ context.Context, p Permit, run bool) error {
+	if err := h.failIf(&h.vms[p.Group].broken); err != nil {
+		return err
+	}
 	return h.effect(p.Group, func(v *simulatedVM) {
 		h.expect(v.handedOver && v.image == v.written, "%s was started as %+v", p.Group, *v)
 		db := h.vms["db"]
@@ -297,6 +325,7 @@ func (h host) Stop(ctx context.Context, p Permit) error {
 	deaf := false
 	err := h.effect(p.Group, func(v *simulatedVM) {
 		h.expect(v.step == 2 || !h.vms["web"].away || h.permits["drweb"].Phase == ended, "db was shut down before web")
+		h.expect(v.rechecks > 0, "%s was shut down before its images were checked again", p.Group)
 		v.away, deaf = v.deaf, v.deaf
 	})
 	if deaf {
@@ -309,12 +338,15 @@ func (h host) Stop(ctx context.Context, p Permit) error {
 func (h host) Seal(ctx context.Context, p Permit) (api.Point, error) { return h.Round(ctx, p) }
 
 func (h host) Resume(_ context.Context, p Permit) error {
-	return h.effect(p.Group, func(v *simulatedVM) { v.away = p.Power.Running })
+	return h.effect(p.Group, func(v *simulatedVM) {
+		h.expect(!v.undefined && !v.handedOver, "%s was resumed as %+v", p.Group, *v)
+		v.away = p.Power.Running
+	})
 }
 
 func (h host) Undefine(_ context.Context, p Permit) error {
 	return h.effect(p.Group, func(v *simulatedVM) {
-		h.expect(v.handedOver, "%s was undefined before the switch", p.Group)
+		h.expect(v.handedOver && v.home, "%s was undefined before its start at home", p.Group)
 		v.undefined = true
 	})
 }

@@ -17,7 +17,7 @@ const (
 	Copy      Task = "copy"      // make the images equal to the newest point
 	Follow    Task = "follow"    // like Copy, but it is never finished
 	Round     Task = "round"     // make a new point, so that little is left for the last one
-	CatchUp   Task = "catch-up"  // like Copy
+	CatchUp   Task = "catch-up"  // like Copy, and check that the images are intact and that the VM could start
 	Stop      Task = "stop"      // shut the guest down
 	Seal      Task = "seal"      // make the last point, and power the machine off
 	Finish    Task = "finish"    // make the images equal to the last point
@@ -29,8 +29,10 @@ const (
 	Drop      Task = "drop"      // delete the former protector's copy
 	Tidy      Task = "tidy"      // withdraw the grants, and the name of the base point unless saved writes need it
 
-	Resume   Task = "resume"   // after a cancellation, start the machine at the standby site again
-	Withdraw Task = "withdraw" // after a cancellation, end the Permit at home
+	Resume   Task = "resume"    // after a cancellation, start the machine at the standby site again
+	Withdraw Task = "withdraw"  // after a cancellation, end the Permit at home
+	Retract  Task = "retract"   // in a retreat, end the Permit at home, unless the VM has started
+	TakeBack Task = "take-back" // in a retreat, record that the machine lives at the standby site again
 )
 
 // Role is the part that a daemon has in the failback of a machine.
@@ -101,7 +103,7 @@ var forward = []task{
 	{Save, AtHome, "saving the unsent writes", after(Prepare)},
 	{Copy, AtHome, "copying the differences", after(Save)},
 	{Round, AtStandby, "making a recovery point", func(s situation) bool { return !s.r.Hold && s.r.all(Compare, Copy) }},
-	{CatchUp, AtHome, "copying the latest changes", after(Round)},
+	{CatchUp, AtHome, "checking the host and copying the latest changes", after(Round)},
 	{Stop, AtStandby, "waiting for the guest to shut down", situation.mayStop},
 	{Seal, AtStandby, "making the last recovery point", after(Stop)},
 	{Finish, AtHome, "copying and verifying the last changes", after(Seal)},
@@ -109,7 +111,7 @@ var forward = []task{
 
 	{HandOver, AtNode, "switching", func(s situation) bool { return !s.r.Switched.IsZero() }},
 	{Start, AtHome, "starting", func(s situation) bool { return s.m.has(HandOver) && s.hasTurn(Start, s.r.Switched) }},
-	{Undefine, AtStandby, "removing the domain at the standby site", func(s situation) bool { return s.m.has(HandOver) && s.mayClean() }},
+	{Undefine, AtStandby, "removing the domain at the standby site", func(s situation) bool { return s.m.has(Start) && s.mayClean() }},
 	{Adopt, AtHome, "setting up protection", func(s situation) bool { return s.m.has(Start) && s.mayClean() }},
 	{Recycle, AtNode, "preparing the standby disks", after(Undefine)},
 	{Drop, AtStandby, "deleting the copy at the standby site", after(Adopt)},
@@ -125,13 +127,21 @@ var backward = []task{
 	{Withdraw, AtHome, "ending the authorization", always},
 }
 
+// retreatTasks replaces forward for a machine whose failback is canceled after the switch.
+var retreatTasks = []task{
+	{HandOver, AtNode, "switching", always}, // an attempt may be in progress, and must not follow TakeBack
+	{Retract, AtHome, "making sure that it does not start at home", always},
+	{TakeBack, AtNode, "switching back", after(Retract)},
+	{Resume, AtStandby, "starting again at the standby site", func(s situation) bool { return s.m.has(TakeBack) && s.hasTurn(Resume, s.m.Retreat) }},
+	{Tidy, AtNode, "cleaning up", after(Resume)},
+}
+
 // mayStop reports whether all machines of later steps have shut down.
 func (s situation) mayStop() bool {
 	return !s.r.Stopping.IsZero() && !slices.ContainsFunc(s.r.Machines, func(o *Machine) bool { return o.Step > s.m.Step && !o.has(Stop) })
 }
 
-// mayClean lets the starts go first. It does not wait long for them, because the standby site must become ready for another failover
-// even if a home host is lost now.
+// mayClean lets the starts go first. It does not wait long for them, because a machine that has started needs protection.
 func (s situation) mayClean() bool { return s.r.all(Start) || s.now.Sub(s.r.Switched) > time.Minute }
 
 // hasTurn reports whether the machines of earlier steps have been started by t, and have had their time to boot. A machine that does not
@@ -142,7 +152,7 @@ func (s situation) hasTurn(t Task, began time.Time) bool {
 	}
 	for _, o := range s.r.Machines {
 		switch {
-		case o.Step >= s.m.Step:
+		case o.Step >= s.m.Step || o.retreating() != s.m.retreating():
 		case !o.has(t) && s.now.Sub(began) <= 2*patience:
 			return false
 		case o.Running && o.Delay > 0 && s.now.Sub(o.Done[t]).Seconds() < min(o.Delay, patience.Seconds()):
@@ -152,9 +162,12 @@ func (s situation) hasTurn(t Task, began time.Time) bool {
 	return true
 }
 
-func (r *Record) tasks() []task {
-	if r.Canceled != "" {
+func (r *Record) tasks(m *Machine) []task {
+	switch {
+	case r.Canceled != "":
 		return backward
+	case m.retreating():
+		return retreatTasks
 	}
 	return forward
 }
@@ -162,7 +175,7 @@ func (r *Record) tasks() []task {
 // due returns the task that a role must do for m now, or nil. A canceled failback does not wait for a gateway that only has to end
 // its Permit, so such a task stays due after the end.
 func (r *Record) due(m *Machine, role Role, now time.Time) *task {
-	tasks := r.tasks()
+	tasks := r.tasks(m)
 	for i, t := range tasks {
 		open := r.Ended.IsZero() || t.name == Withdraw || t.name == Resume && r.Stopping.IsZero()
 		if open && t.role == role && !m.has(t.name) && t.ready(situation{r, m, now}) {

@@ -45,12 +45,16 @@ func openImage(ctx context.Context, s vm.Storage, mode openMode) (*Image, error)
 	case writingOverlay:
 		options["backing"] = nil
 	}
+	return serveImage(ctx, s, qemunbd.Options{Image: options, Writable: mode != reading})
+}
+
+func serveImage(ctx context.Context, s vm.Storage, opt qemunbd.Options) (*Image, error) {
 	var c *client.Client
-	stop, err := qemunbd.Start(ctx, qemunbd.Options{Image: options, Writable: mode != reading, OneClient: true,
-		Connect: func(ctx context.Context, place client.Place) (err error) {
-			c, err = client.Open(ctx, place)
-			return err
-		}})
+	opt.OneClient, opt.Connect = true, func(ctx context.Context, place client.Place) (err error) {
+		c, err = client.Open(ctx, place)
+		return err
+	}
+	stop, err := qemunbd.Start(ctx, opt)
 	if err != nil {
 		return nil, fmt.Errorf("opening %s: %w", s.Path, err)
 	}

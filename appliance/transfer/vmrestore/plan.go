@@ -30,6 +30,10 @@ type Plan struct {
 
 	// Confirmation is set if the Notes list resources of the host that a domain from the cluster names. Sync needs it as Target.Confirmed.
 	Confirmation string
+
+	// StartError says why the VM would not start afterwards, which a note also does. Only Inspect sets it.
+	StartError error
+	memory     uint64 // bytes that the start would take
 	// Replaced has the present names of the disks whose images are missing or damaged.
 	Replaced []string
 }
@@ -49,6 +53,7 @@ type job struct {
 	decrypted bool          // the models are a standby site's copies of encrypted disks
 
 	since    Result // Options.Since
+	journal  *Journal
 	session  *Session
 	headers  map[string]headers // by source
 	cleanups []func()
@@ -86,15 +91,23 @@ type disk struct {
 func Inspect(ctx context.Context, t Target, p Point) (Plan, error) {
 	j := &job{target: t, point: p, preview: true}
 	defer j.close()
+	err := j.inspect(ctx)
+	return j.Plan, err
+}
+
+func (j *job) inspect(ctx context.Context) error {
 	if err := j.plan(ctx); err != nil {
-		return Plan{}, err
+		return err
 	}
 	// A read-only disk may be shared, as long as it is equal to the point.
 	err := j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), (*disk).readOnly))
 	if err == nil {
 		err = j.estimateSpace(ctx)
 	}
-	return j.Plan, err
+	if err != nil {
+		return err
+	}
+	return j.target.withLibvirt(ctx, j.checkStart)
 }
 
 // newJob returns a job that only reads. The caller closes it, also after an error.

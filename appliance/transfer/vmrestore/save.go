@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-
-	"github.com/digitalocean/go-libvirt"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/qemunbd"
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
@@ -25,9 +26,9 @@ type Saved struct {
 	Bytes  int64  `json:"bytes"`
 }
 
-// SaveDifferences durably saves each disk that differs from a point in a new file, whose name has that of the image and suffix. It
+// SaveDifferences durably saves each disk that differs from a point in a new file, whose name has that of the image and how.ID. It
 // changes neither the domain nor an existing file. progress may be nil.
-func SaveDifferences(ctx context.Context, t Target, p Point, suffix string, progress func(api.Progress)) (all []Saved, err error) {
+func SaveDifferences(ctx context.Context, t Target, p Point, how Saving, progress func(api.Progress)) (all []Saved, err error) {
 	j, err := newJob(ctx, t, p)
 	defer j.close()
 	switch {
@@ -48,7 +49,7 @@ func SaveDifferences(ctx context.Context, t Target, p Point, suffix string, prog
 		if d.source.Equal(d.difference) && d.chain.Size <= d.newSize {
 			continue
 		}
-		saved, err := j.save(ctx, d, suffix, progress)
+		saved, err := j.save(ctx, d, how, progress)
 		if err != nil {
 			return nil, fmt.Errorf("saving disk %s of VM %s: %w", d.Name, j.Domain, err)
 		}
@@ -57,26 +58,35 @@ func SaveDifferences(ctx context.Context, t Target, p Point, suffix string, prog
 	return all, j.checkUnwritten(ctx)
 }
 
-func (j *job) save(ctx context.Context, d *disk, suffix string, progress progressFunc) (s Saved, err error) {
-	dir, name := filepath.Split(d.storage.Place() + "." + suffix)
-	if !d.isPlainFile() {
-		err = j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) (err error) {
-			dir, err = j.directory(l)
-			return err
-		})
-	}
+func (j *job) save(ctx context.Context, d *disk, how Saving, progress progressFunc) (s Saved, _ error) {
+	dir, err := how.directory(ctx, j, d)
 	if err == nil {
-		err = reserve.Measure(dir).Check("the file", d.difference.Bytes())
+		err = createDirectory(dir)
 	}
 	if err != nil {
 		return s, err
 	}
-	s = Saved{Disk: d.Name, Volume: d.Volume.GetName(), File: unusedPath(dir, name, ".qcow2")}
+	if err := reserve.Measure(dir).Check("the file", d.difference.Bytes()); err != nil {
+		return s, errNoSpaceToSave(err)
+	}
+	s = Saved{Disk: d.Name, Volume: d.Volume.GetName(), File: unusedPath(dir, filepath.Base(d.storage.Place())+".unsent-"+how.ID, ".qcow2")}
 	s.Base = s.File + ".base"
-	err = createImage(ctx, vm.Storage{Path: s.File, Format: "qcow2"}, d.chain.Size, func(overlay vm.Storage) (err error) {
-		s.Bytes, err = j.copyDifferences(ctx, d, overlay, progress)
+	create := []string{"-o", fmt.Sprint("cluster_size=", overlayCluster), "-u", "-F", "raw", "-b", "./" + filepath.Base(s.Base)}
+	open := qemunbd.Options{Image: qmp.Args{"driver": "qcow2", "backing": nil}, Writable: true}
+	if vm.Encryption(d.element) != nil { // libvirt need not reveal the disk's own secret; ours is random, so it needs no slow derivation
+		open.Object, open.Image["encrypt.key-secret"] = "secret,id=key,file="+strings.ReplaceAll(how.KeyFile, ",", ",,"), "key"
+		create = append(create, "--object", open.Object, "-o", "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10")
+	}
+	err = createImage(ctx, vm.Storage{Path: s.File, Format: "qcow2"}, d.chain.Size, func(overlay vm.Storage) error {
+		open.Image["file"] = qemunbd.File(overlay.Path, false)
+		to, err := serveImage(ctx, overlay, open)
+		if err != nil {
+			return err
+		}
+		defer to.Close()
+		s.Bytes, err = j.copyDifferences(ctx, d, to, progress)
 		return err
-	}, "-o", fmt.Sprint("cluster_size=", overlayCluster), "-u", "-F", "raw", "-b", "./"+filepath.Base(s.Base))
+	}, create...)
 	return s, err
 }
 
@@ -84,16 +94,11 @@ func (j *job) save(ctx context.Context, d *disk, suffix string, progress progres
 const overlayCluster = 4 * leaf.BlockSize
 
 // copyDifferences copies the clusters that differ from the point, and the data beyond its end.
-func (j *job) copyDifferences(ctx context.Context, d *disk, overlay vm.Storage, progress progressFunc) (copied int64, err error) {
+func (j *job) copyDifferences(ctx context.Context, d *disk, to *Image, progress progressFunc) (copied int64, err error) {
 	from, err := j.read(ctx, d)
 	if err != nil {
 		return 0, err
 	}
-	to, err := openImage(ctx, overlay, writingOverlay)
-	if err != nil {
-		return 0, err
-	}
-	defer to.Close()
 	buf, total, done := make([]byte, blocksync.RangeBytesMax+2*overlayCluster), d.difference.Bytes(), int64(0)
 	transfer := func(r target.Range) error {
 		off, end := max(done, r.Off/overlayCluster*overlayCluster), min(from.size, (r.End()+overlayCluster-1)/overlayCluster*overlayCluster)

@@ -28,6 +28,8 @@ type Options struct {
 	Session *Session
 	// Recheck compares devices and network disks in full, because a write by another host leaves no trace on this one.
 	Recheck bool
+	// Journal saves all that is overwritten.
+	Journal *Journal
 	// Salvage accepts zeroes in place of lost blocks.
 	Salvage  bool
 	Progress func(api.Progress)
@@ -67,7 +69,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	}
 	opt.Session.mu.Lock()
 	defer opt.Session.mu.Unlock()
-	j := &job{target: t, point: p, session: opt.Session, since: opt.Since}
+	j := &job{target: t, point: p, session: opt.Session, since: opt.Since, journal: opt.Journal}
 	defer j.close()
 	if err := j.plan(ctx); err != nil {
 		return Result{}, err
@@ -76,6 +78,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 		return Result{}, j.changedError()
 	}
 	if err := j.checkConfirmed(); err != nil {
+		return Result{}, err
+	}
+	if err := j.journal.begin(j); err != nil {
 		return Result{}, err
 	}
 	unguard, err := j.guardUnstamped(ctx)
@@ -88,6 +93,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	}
 	if err == nil {
 		err = j.preparePlatform(opt)
+	}
+	if err == nil {
+		err = j.journal.preserve(ctx, j, j.disks, opt.Progress)
 	}
 	if err != nil {
 		return Result{}, cmp.Or(unguard(), err)
@@ -264,6 +272,9 @@ func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err er
 	if err := d.compareAll(ctx, image, progress); err != nil {
 		return err
 	}
+	if err := j.journal.preserve(ctx, j, []*disk{d}, progress); err != nil {
+		return err
+	}
 	return d.apply(ctx, image, progress)
 }
 
@@ -304,7 +315,7 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 		return Result{}, cmp.Or(err, api.Advise(fmt.Errorf("%w: another program has replaced the definition of VM %s during the restore, so its disks may be inconsistent",
 			api.ErrConflict, j.Domain), "restore it again"))
 	}
-	return r, opt.checkLost(r.Lost)
+	return r, cmp.Or(opt.checkLost(r.Lost), j.journal.advance(j))
 }
 
 // syncFile syncs a file or a directory. It skips one that a file server denies to this process, because closing it there has synced it.

@@ -191,7 +191,7 @@ func savedDifferences(r *rig) {
 	clear(later["hda"][70000:170000])
 	later["hda"] = append(later["hda"], random(2, 1024)...)
 	r.restore(later)
-	saved, err := SaveDifferences(r.t.Context(), r.target, r.commit(point), "unsent", nil)
+	saved, err := SaveDifferences(r.t.Context(), r.target, r.commit(point), Saving{}, nil)
 	if err != nil || len(saved) != 1 || saved[0].Bytes > 150000 {
 		r.t.Fatal(saved, err)
 	}

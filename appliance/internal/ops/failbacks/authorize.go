@@ -6,18 +6,19 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // proposal is a permit that an administrator has yet to confirm.
 type proposal struct {
 	order  failback.Order
+	plan   vmrestore.Plan
 	Group  string
 	Domain failback.Domain
 	Effect string
@@ -42,26 +43,12 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 		return run, api.Advise(fmt.Errorf("%w: the latest failback of %s is %s, so there is nothing to authorize", api.ErrConflict, run.Title(), run.Stage), "%s",
 			api.Step("to start another one, first run at a provider node", run.Command()))
 	}
-	run.Effects, run.Confirmation = nil, ""
-	var proposals []proposal
-	for _, o := range orders {
-		if o.Canceled || s.gateway.Permitted(o) {
-			continue
-		}
-		p, err := s.propose(ctx, o, in)
-		if err != nil {
-			return run, fmt.Errorf("machine %s: %w", o.Name, err)
-		}
-		proposals, run.Effects = append(proposals, p), append(run.Effects, p.Effect)
+	proposals, err := s.proposeAll(ctx, &run, orders, in)
+	if err != nil || len(proposals) == 0 {
+		return run, err
 	}
-	switch confirmation := run.ID + "/" + failback.Digest(proposals); {
-	case len(proposals) == 0:
-		return run, nil
-	case in.Authorize == "":
-		run.Confirmation = confirmation
-		return run, nil
-	case in.Authorize != confirmation:
-		return run, api.Advise(fmt.Errorf("%w: nothing was authorized, because the effects of the failback have changed", api.ErrConflict), "repeat the command")
+	if ok, err := confirmed(&run, in, failback.Digest(proposals)); !ok {
+		return run, err
 	}
 	s.agent.Retry() // the agent may not know this failback yet, and the gate must not take it for an ended one
 	var report failback.Report
@@ -80,6 +67,59 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 	return run, err
 }
 
+// confirmed reports whether a request accepts the effects that have a digest. A request for the effects gets the confirmation in run.
+func confirmed(run *api.FailbackRun, in api.FailbackRequest, digest string) (bool, error) {
+	switch confirmation := run.ID + "/" + digest; in.Authorize {
+	case confirmation:
+		return true, nil
+	case "":
+		run.Confirmation = confirmation
+		return false, nil
+	}
+	return false, api.Advise(fmt.Errorf("%w: nothing was authorized, because the effects of the failback have changed", api.ErrConflict), "repeat the command")
+}
+
+// proposeAll returns the permits that are missing or that the request changes, and lists their effects in run.
+func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders []failback.Order, in api.FailbackRequest) (proposals []proposal, _ error) {
+	run.Effects, run.Confirmation = nil, ""
+	var plans []vmrestore.Plan
+	for _, o := range orders {
+		needed, err := s.needsPermit(o, in)
+		if needed {
+			var p proposal
+			p, err = s.propose(ctx, o, in)
+			proposals, plans, run.Effects = append(proposals, p), append(plans, p.plan), append(run.Effects, p.Effect)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("machine %s: %w", o.Name, err)
+		}
+	}
+	warning, err := vmrestore.CheckTogether(plans...)
+	if warning != "" {
+		run.Effects = append(run.Effects, warning)
+	}
+	return proposals, err
+}
+
+// needsPermit reports whether an order has no permit with the arguments of a request. It refuses arguments that can have no effect.
+func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, error) {
+	if o.Canceled || !s.gateway.Permitted(o) {
+		return !o.Canceled, nil
+	}
+	switch p, err := s.gateway.Permits.Load(o.Group); {
+	case err != nil:
+		return false, err
+	case in.Libvirt != "" && in.Libvirt != p.Domain.Libvirt:
+		return false, api.Advise(fmt.Errorf("%w: the failback is already authorized for the libvirt at %s", api.ErrConflict, p.Domain.Libvirt),
+			"%s", api.Step("to choose another one, first run", in.Command()+" --cancel"))
+	case in.Dir == "" || in.Dir == p.Domain.Dir:
+		return false, nil
+	case !p.Writes():
+		return false, api.Advise(fmt.Errorf("%w: this gateway has no more files to create for the failback", api.ErrConflict), "leave out --dir")
+	}
+	return true, nil
+}
+
 func (s *Manager) propose(ctx context.Context, o failback.Order, in api.FailbackRequest) (p proposal, err error) {
 	p.order, p.Group = o, o.Group
 	if !failbackID.MatchString(o.Failback) || config.CheckGroupName(o.GroupName) != nil {
@@ -90,50 +130,37 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 		p.Effect = "The VM of machine " + o.GroupName + " is shut down on this host, and its domain is removed."
 		return p, err
 	}
-	if p.Domain, err = s.homeDomain(ctx, o, in); err != nil {
-		return p, err
+	m, err := s.c.record(ctx, o.Group)
+	if err == nil {
+		p.Domain, err = s.homeDomain(o, m, in)
 	}
-	head, err := s.c.point(ctx, o.Group, api.LatestPoint, "")
 	if err != nil {
 		return p, err
 	}
-	content, err := s.c.content(ctx, o.GroupName, head)
-	if err != nil {
+	permit := failback.Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Domain: p.Domain}
+	if p.plan, err = s.images.inspect(ctx, permit, cmp.Or(o.Base, fmt.Sprint(m.GetLive().GetPoint().GetEnd()))); err != nil {
 		return p, err
 	}
-	plan, err := vmrestore.Inspect(ctx, targetOf(p.Domain), content)
-	p.Domain.Create, p.Effect = plan.Missing, effectOf(plan)
+	p.Domain.Create, p.Domain.Confirmed, p.Effect = p.Domain.Create || p.plan.Missing, p.plan.Confirmation, effectOf(p.plan)
+	_, err = s.c.checkStale(ctx, o.Group, p.Domain)
 	return p, err
 }
 
 // homeDomain returns the VM to which a machine returns. This gateway's own records take precedence over the cluster's.
-func (s *Manager) homeDomain(ctx context.Context, o failback.Order, in api.FailbackRequest) (d failback.Domain, _ error) {
+func (s *Manager) homeDomain(o failback.Order, m *rpc.MachineRecord, in api.FailbackRequest) (d failback.Domain, _ error) {
 	if entry := s.c.Groups.Named(o.GroupName); entry != nil && entry.Current().ID.String() != o.Group {
 		return d, api.Advise(fmt.Errorf("%w: this gateway has another group with the name %s", api.ErrConflict, o.GroupName), "delete that group, or choose another host with --to")
 	}
-	m, err := s.c.record(ctx, o.Group)
-	if err != nil {
-		return d, err
+	earlier, _ := s.gateway.Permits.Load(o.Group) // a damaged permit is replaced
+	if s.gateway.Permitted(o) {
+		earlier.Domain.Dir = in.Dir
+		return earlier.Domain, nil
 	}
 	source, _ := s.c.VMs.Source(o.GroupName)
 	if source.QMP != "" {
 		return d, fmt.Errorf("%w: it is not a VM of libvirt, so a failback cannot start it", api.ErrUnsupported)
 	}
 	d = failback.Domain{Libvirt: cmp.Or(source.Libvirt, in.Libvirt, virt.SystemURI), UUID: cmp.Or(source.UUID, m.GetIdentity()), Exclude: source.Exclude,
-		Name: cmp.Or(m.GetHome().GetDomain(), o.GroupName), Autostart: m.GetHome().GetAutostart(), Dir: in.Dir}
-	return d, s.c.checkStale(ctx, o.Group, d)
-}
-
-func effectOf(plan vmrestore.Plan) string {
-	var paths []string
-	for _, d := range plan.Disks {
-		paths = append(paths, d.Image)
-	}
-	effect := "VM %s: its unsent writes are saved, and then these images are overwritten: %s."
-	if plan.Missing {
-		effect = "VM %s is created, with these images: %s."
-	} else if plan.Running {
-		effect = "VM %s is powered off, its unsent writes are saved, and then these images are overwritten: %s."
-	}
-	return strings.Join(append([]string{fmt.Sprintf(effect, plan.Domain, strings.Join(paths, ", "))}, plan.Notes...), " ")
+		Name: cmp.Or(m.GetHome().GetDomain(), o.GroupName), Autostart: m.GetHome().GetAutostart(), Dir: in.Dir, Create: earlier.Domain.Create}
+	return d, nil
 }

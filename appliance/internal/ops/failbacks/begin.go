@@ -117,7 +117,9 @@ func replaceHomes(r *failback.Record, st *rpc.StatusReply, to []string) error {
 		homes[old] = gateway
 	}
 	for _, m := range r.Machines {
-		m.Home = cmp.Or(homes[m.Home], homes[""], m.Home)
+		if home := cmp.Or(homes[m.Home], homes[""], m.Home); home != m.Home {
+			m.Home, m.Replaces = home, m.Home
+		}
 		if g := cluster.GroupByID(st, m.Group); m.Home == "" || m.Home == protectorOf(g) {
 			return api.Advise(fmt.Errorf("%w: machine %s has no home other than the host on which it runs", api.ErrConflict, m.Name), "name the gateway of its home host with --to")
 		}

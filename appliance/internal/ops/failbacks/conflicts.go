@@ -2,6 +2,8 @@ package failbacks
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
@@ -26,13 +28,22 @@ func (s *Manager) unfinishedAtNode() (ops []gate.Op) {
 }
 
 // Permitted reports to the gate of g the failback that may change its VM. A failback that was given up can leave its permit open, so
-// the permit counts only until the cluster reports the end.
+// the permit counts only until the cluster reports the end. An unreadable permit may belong to any failback of the machine.
 func (s *Manager) Permitted(g *group.Group) []gate.Op {
-	p, _ := s.gateway.Permits.Load(g.Path.ID().String()) // a damaged permit allows nothing
-	run, over := s.agent.Find(p.Failback)
-	if !p.Open() || over {
+	groupID, machine := g.Path.ID().String(), g.Name
+	p, damage := s.gateway.Permits.Load(groupID)
+	run, over := s.agent.Find(func(r api.FailbackRun) bool {
+		return r.ID == p.Failback || damage != nil && slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID })
+	})
+	if damage == nil && !p.Open() || over {
 		return nil
 	}
-	scope := cmp.Or(run.FailbackScope, api.FailbackScope{Machine: p.Machine})
-	return []gate.Op{operation(p.Group, p.Machine, failback.HowToEnd(scope, run.Stage))}
+	scope := cmp.Or(run.FailbackScope, api.FailbackScope{Machine: machine})
+	advice := failback.HowToEnd(scope, run.Stage)
+	if _, _, unreachable := s.c.Cluster.Latest(); unreachable != nil && damage != nil {
+		advice = fmt.Sprintf("its permit cannot be read: %v; wait until the cluster answers, or delete that file and its backup if the cluster is lost", damage)
+	} else if unreachable != nil && p.Role == failback.AtHome {
+		advice = reclaimAdvice(api.FailbackScope{Machine: machine})
+	}
+	return []gate.Op{operation(groupID, machine, advice)}
 }

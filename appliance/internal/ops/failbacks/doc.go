@@ -4,7 +4,11 @@
 //	node.go       a node's tasks, and the grants with which the standby site protects failed-over VMs
 //	recycle.go    a node turns the disks of a failover into standby disks again
 //	authorize.go  a gateway lists the effects on its host, and stores the permits
-//	images.go     the home gateway's tasks
+//	inspect.go    the dry run at the home gateway
+//	readiness.go  repeats that dry run while a VM is at home
+//	copy.go       the home gateway saves and writes the images
+//	images.go     its other tasks
+//	reclaim.go    it ends a failback without the standby site
 //	guests.go     the tasks of the gateway at the standby site
 //	conflicts.go  reports unfinished failbacks to the gates
 package failbacks

@@ -1,6 +1,7 @@
 package failbacks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -11,24 +12,30 @@ import (
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // images implements failback.Images.
 type images struct {
 	Components
 
-	mu    sync.Mutex
-	unpin map[string]func() // by group, for the point that the images have
+	mu     sync.Mutex
+	copies map[string]*copyState // by group
 }
 
-// imageRecord is the content of images.json.
-type imageRecord struct {
-	Stamp  string           `json:"stamp,omitempty"` // of the images whose unsent writes were saved
-	Synced vmrestore.Result `json:"synced,omitzero"`
+func (c Components) targetOf(p failback.Permit) vmrestore.Target {
+	d := p.Domain
+	source, _ := c.VMs.Source(p.Machine)
+	return vmrestore.Target{Libvirt: d.Libvirt, UUID: d.UUID, Name: d.Name, Directory: d.Dir, Exclude: d.Exclude, Confirmed: d.Confirmed,
+		Scratch: cmp.Or(source.Scratch, c.Proc.Config.Scratch)}
 }
 
-func targetOf(d failback.Domain) vmrestore.Target {
-	return vmrestore.Target{Libvirt: d.Libvirt, UUID: d.UUID, Name: d.Name, Directory: d.Dir, Exclude: d.Exclude}
+func (c Components) contentAt(ctx context.Context, p failback.Permit, point string) (vmrestore.Point, error) {
+	info, err := c.point(ctx, p.Group, point, "")
+	if err != nil {
+		return vmrestore.Point{}, err
+	}
+	return c.content(ctx, p.Machine, info)
 }
 
 func (c Components) content(ctx context.Context, machine string, info *rpc.PointInfo) (vmrestore.Point, error) {
@@ -36,114 +43,56 @@ func (c Components) content(ctx context.Context, machine string, info *rpc.Point
 	if err != nil {
 		return vmrestore.Point{}, err
 	}
-	return vmrestore.NewPoint(c.Cluster.Conn, info, machine, definition)
+	point, err := vmrestore.NewPoint(c.Cluster.Conn, info, machine, definition)
+	point.Known = c.VMs.KnownDomain(machine)
+	return point, err
 }
 
-// checkStale returns an error unless the machine lives at the standby site, and this gateway does not protect the domain.
-func (c Components) checkStale(ctx context.Context, group string, d failback.Domain) error {
+// checkStale returns an error unless the machine lives at the standby site, and this gateway does not protect the domain. Otherwise it
+// returns the result of checkAlone.
+func (c Components) checkStale(ctx context.Context, group string, d failback.Domain) (sighted int64, _ error) {
 	for name, identity := range c.Protections.Identities() {
 		if identity != d.UUID {
 			continue
 		}
 		if p, err := c.Protections.Protection(name); err != nil {
-			return err
+			return 0, err
 		} else if !p.Ended() {
-			return fmt.Errorf("%w: this gateway still protects the VM as machine %s, so it is not overwritten", api.ErrConflict, name)
+			return 0, fmt.Errorf("%w: this gateway still protects the VM as machine %s, so it is not overwritten", api.ErrConflict, name)
 		}
 	}
 	m, err := c.record(ctx, group)
-	if err == nil && m.GetLive() == nil {
-		return fmt.Errorf("%w: machine %s does not run at the standby site, so it is not overwritten", api.ErrConflict, m.GetName())
+	if err != nil {
+		return 0, err
 	}
-	return err
+	if m.GetLive() == nil {
+		return 0, fmt.Errorf("%w: machine %s does not run at the standby site, so it is not overwritten", api.ErrConflict, m.GetName())
+	}
+	return c.checkAlone(m, d)
 }
 
-func (s *images) Save(ctx context.Context, p failback.Permit, snapshot string, report func(api.Progress)) (unsent api.UnsentWrites, _ error) {
-	if err := s.checkStale(ctx, p.Group, p.Domain); err != nil {
-		return unsent, err
+// checkAlone returns an error while another host may be using the images of a domain. sighted changes whenever one has used them.
+func (c Components) checkAlone(m *rpc.MachineRecord, d failback.Domain) (sighted int64, _ error) {
+	if d.Create {
+		return 0, nil
 	}
-	info, err := s.point(ctx, p.Group, snapshot, "")
-	if err != nil {
-		return unsent, err
+	active, sighted := describe.RanElsewhere(m, c.Proc.CertName)
+	if active != "" {
+		return 0, api.Advise(fmt.Errorf("%w: the outdated VM of machine %s is running or paused at gateway %s, possibly on the same disks", api.ErrConflict, m.GetName(), active),
+			"%s", api.Step("power it off on that host", "virsh destroy "+shell.Word(d.Name)))
 	}
-	base, err := s.content(ctx, p.Machine, info)
-	if err != nil {
-		return unsent, err
-	}
-	target := targetOf(p.Domain)
-	plan, err := vmrestore.Inspect(ctx, target, base)
-	if err == nil && plan.Running {
-		if err = vmrestore.Stop(ctx, target, 0); err == nil {
-			plan, err = vmrestore.Inspect(ctx, target, base)
-		}
-	}
-	if err != nil || plan.Guarded {
-		return p.Unsent, err
-	}
-	if err := store(s.Proc, p.Group, imagesFile, imageRecord{Stamp: plan.Stamp}); err != nil || plan.Missing {
-		return unsent, err
-	}
-	saved, err := vmrestore.SaveDifferences(ctx, target, base, "unsent-"+p.Failback, report)
-	for _, overlay := range saved {
-		unsent = api.UnsentWrites{Bytes: unsent.Bytes + overlay.Bytes, Files: append(unsent.Files, overlay.File), Snapshot: snapshot}
-	}
-	return unsent, err
-}
-
-func (s *images) Sync(ctx context.Context, p failback.Permit, point api.Point, report func(api.Progress)) error {
-	name := api.LatestPoint
-	if point.Digest != "" {
-		name = fmt.Sprint(point.End)
-	}
-	r, err := load[imageRecord](s.Proc, p.Group, imagesFile)
-	if err != nil {
-		return err
-	}
-	info, err := s.point(ctx, p.Group, name, point.Digest)
-	if err != nil || point.Digest == "" && describe.RPCPoint(info.GetPoint()) == describe.Point(r.Synced.Point) {
-		return err
-	}
-	if err := s.checkStale(ctx, p.Group, p.Domain); err != nil {
-		return err
-	}
-	if !p.Domain.Create || !r.Synced.Point.IsZero() { // Sync would create it, for example on the other host of a pair
-		if _, err := domainOf(p.Domain).Describe(ctx); err != nil {
-			return err
-		}
-	}
-	content, err := s.content(ctx, p.Machine, info)
-	if err != nil {
-		return err
-	}
-	unpin, err := s.Pins.Pin(ctx, "the failback of "+p.Machine, info.GetPoint())
-	if err != nil {
-		return err
-	}
-	r.Synced, err = vmrestore.Sync(ctx, targetOf(p.Domain), content, vmrestore.Options{Since: r.Synced, Stamp: r.Stamp, Progress: report})
-	if err != nil {
-		unpin()
-		return err
-	}
-	s.replacePin(p.Group, unpin)
-	return store(s.Proc, p.Group, imagesFile, r)
-}
-
-// replacePin releases a group's earlier pin. unpin may be nil.
-func (s *images) replacePin(group string, unpin func()) {
-	s.mu.Lock()
-	earlier := s.unpin[group]
-	s.unpin[group] = unpin
-	s.mu.Unlock()
-	if earlier != nil {
-		earlier()
-	}
+	return sighted, nil
 }
 
 func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error {
 	if err := s.checkAtHome(ctx, p.Group, s.Proc.CertName); err != nil {
 		return err
 	}
-	if err := vmrestore.Release(ctx, targetOf(p.Domain)); err != nil {
+	s.copyOf(p.Group).close()
+	if err := s.clearMark(ctx, p); err != nil {
+		return err
+	}
+	if err := vmrestore.Release(ctx, s.targetOf(p)); err != nil {
 		return err
 	}
 	if p.Domain.Create && p.Domain.Autostart {
@@ -157,9 +106,15 @@ func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error
 	return domainOf(p.Domain).Start(ctx)
 }
 
+func (s *images) Retract(ctx context.Context, p failback.Permit) (running bool, _ error) {
+	s.copyOf(p.Group).close()
+	r, _ := load[imageRecord](s.Proc, p.Group, imagesFile) // without it, the images count as changed
+	return vmrestore.Retract(ctx, s.targetOf(p), r.Latest)
+}
+
 func (s *images) Adopt(ctx context.Context, p failback.Permit, report func(api.Progress)) error {
 	s.Unpin(p)
-	if err := s.checkAtHome(ctx, p.Group, s.Proc.CertName); err != nil {
+	if err := cmp.Or(s.forget(p), s.checkAtHome(ctx, p.Group, s.Proc.CertName)); err != nil {
 		return err
 	}
 	id, err := groupID(p.Group)
@@ -170,6 +125,11 @@ func (s *images) Adopt(ctx context.Context, p failback.Permit, report func(api.P
 	if err != nil {
 		return err
 	}
+	done, err := vmrestore.Expose(ctx, s.targetOf(p))
+	if err != nil {
+		return err
+	}
+	defer done()
 	// If the images were lost, the gateway's old copy is the only place that may have unsent writes.
 	adoption := vms.Adoption{Group: id, VM: api.VMProtect{Name: domain.Name, Libvirt: p.Domain.Libvirt}, Discard: !p.Domain.Create}
 	if _, err = s.VMs.Adopt(ctx, adoption, report); err == nil {
@@ -178,4 +138,8 @@ func (s *images) Adopt(ctx context.Context, p failback.Permit, report func(api.P
 	return err
 }
 
-func (s *images) Unpin(p failback.Permit) { s.replacePin(p.Group, nil) }
+func (s *images) Unpin(p failback.Permit) {
+	state := s.copyOf(p.Group)
+	state.close()
+	state.replacePin(nil)
+}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -31,6 +32,8 @@ func (n nodeTasks) execute(ctx context.Context, o failback.Order, report func(ap
 		return n.prepare(ctx, o)
 	case failback.HandOver:
 		err = n.handOver(ctx, o)
+	case failback.TakeBack:
+		err = n.takeBack(ctx, o)
 	case failback.Recycle:
 		err = n.recycle(ctx, o, report)
 	case failback.Tidy:
@@ -95,6 +98,9 @@ func (n nodeTasks) prepare(ctx context.Context, o failback.Order) (result failba
 	}
 	base, err := n.basePoint(ctx, o, g.GetMachine().GetLive())
 	if err != nil {
+		return result, err
+	}
+	if result.DiskIDs, err = n.diskIDs(ctx, base); err != nil {
 		return result, err
 	}
 	if result.Protector, result.Base = protectorOf(g), base.GetName(); result.Base != "" {
@@ -205,6 +211,33 @@ func (n nodeTasks) handOver(ctx context.Context, o failback.Order) error {
 		m.Live = nil
 		if m.GetHome().GetGateway() != o.Home {
 			m.Home = &rpc.MachineHome{Gateway: o.Home}
+		}
+		return nil
+	})
+	return err
+}
+
+// takeBack reverses handOver. The cluster has kept the machine's place as a former one.
+func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
+	id, err := groupID(o.Group)
+	if err != nil {
+		return err
+	}
+	st, err := n.Cluster.Refresh(ctx)
+	if err != nil {
+		return err
+	}
+	if cluster.GroupByID(st, o.Group).GetGatewayName() != o.Protector {
+		return errMoved(o)
+	}
+	_, err = n.Cluster.ChangeMachine(ctx, id, func(m *rpc.MachineRecord) error {
+		switch i := slices.IndexFunc(m.Former, func(p *rpc.MachinePlace) bool { return p.GetTerm() == o.Place.Term && p.GetClone() == o.Place.Clone }); {
+		case m.Live != nil && m.Live.GetTerm() == o.Place.Term:
+		case m.Live != nil || i < 0:
+			return errMoved(o)
+		default:
+			m.Live = m.Former[i]
+			m.Former = slices.Delete(m.Former, i, i+1)
 		}
 		return nil
 	})

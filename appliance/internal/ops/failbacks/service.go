@@ -41,6 +41,7 @@ type Components struct {
 
 	// At a gateway:
 	Groups interface {
+		Serving() []*group.Group
 		Named(name string) *group.Entry
 		Find(name string) (*group.Group, error)
 	}
@@ -50,6 +51,8 @@ type Components struct {
 	}
 	VMs interface {
 		Source(machine string) (vm.Config, bool)
+		Home(machine string) *rpc.MachineHome
+		KnownDomain(machine string) string
 		AllowStart(ctx context.Context, machine string) error
 		Adopt(ctx context.Context, a vms.Adoption, report func(api.Progress)) (api.Protection, error)
 		Drop(ctx context.Context, machine string) error
@@ -61,13 +64,17 @@ type Manager struct {
 	c           Components
 	coordinator *failback.Coordinator // used at a node
 	gateway     *failback.Gateway     // used at a gateway
+	images      *images               // likewise
+	readiness   *readiness            // likewise
 	agent       *failback.Agent
 }
 
 // New returns a Manager that does no task until Start.
 func New(c Components) *Manager {
-	s := &Manager{c: c, coordinator: &failback.Coordinator{Store: raftStore{c.Cluster}, Event: c.Proc.Event},
-		gateway: &failback.Gateway{Permits: permitFiles{c}, Images: &images{Components: c, unpin: map[string]func(){}}, Guests: guests{c}}}
+	home := &images{Components: c, copies: map[string]*copyState{}}
+	s := &Manager{c: c, images: home, readiness: &readiness{images: home, results: map[string]dryRun{}},
+		coordinator: &failback.Coordinator{Store: raftStore{c.Cluster}, Event: c.Proc.Event},
+		gateway:     &failback.Gateway{Permits: permitFiles{c}, Images: home, Guests: guests{c}}}
 	execute := s.gateway.Execute
 	if s.atNode() {
 		execute = nodeTasks{c}.execute
@@ -90,9 +97,14 @@ func (s *Manager) Start() {
 	if s.c.Proc.Role == api.RoleAll {
 		return
 	}
-	s.c.Proc.Closers.Run("failbacks", s.agent.Run)
+	s.c.Proc.Closers.Run("failbacks", func(ctx context.Context) {
+		s.agent.Run(ctx)
+		s.images.closeAll()
+	})
 	if s.atNode() {
 		s.c.Proc.Closers.Run("grants of failed-over VMs", nodeTasks{s.c}.grantFailedOver)
+	} else {
+		s.c.Proc.Closers.Every("dry runs of failbacks", readinessPoll, s.readiness.poll)
 	}
 }
 
@@ -154,7 +166,7 @@ func (s *Manager) FailbackRuns(ctx context.Context) ([]api.FailbackRun, error) {
 		return runs, nil // a client that follows them costs the link nothing
 	}
 	state, err := s.exchange(ctx, failback.Report{})
-	return state.Runs, err
+	return state.Runs, s.adviseAlone(err)
 }
 
 func unfinished(r api.FailbackRun) bool { return r.Ended.IsZero() }
@@ -163,7 +175,7 @@ func unfinished(r api.FailbackRun) bool { return r.Ended.IsZero() }
 func (s *Manager) find(ctx context.Context, scope api.FailbackScope, report failback.Report) (api.FailbackRun, []failback.Order, error) {
 	state, err := s.exchange(ctx, report)
 	if err != nil {
-		return api.FailbackRun{}, nil, err
+		return api.FailbackRun{}, nil, s.adviseAlone(err)
 	}
 	run, err := scope.Find(state.Runs)
 	return run, slices.DeleteFunc(state.Orders, func(o failback.Order) bool { return o.Failback != run.ID }), err
@@ -180,6 +192,9 @@ func (s *Manager) checkRequest(scope api.FailbackScope) error {
 func (s *Manager) RequestFailback(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error) {
 	if err := s.checkRequest(in.FailbackScope); err != nil {
 		return api.FailbackRun{}, err
+	}
+	if in.Reclaim != "" {
+		return s.reclaim(ctx, in)
 	}
 	defer s.agent.Retry()
 	if s.atNode() {

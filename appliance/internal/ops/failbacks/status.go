@@ -5,12 +5,29 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/recovery/failback"
 )
 
-// Unfinished returns the failbacks in progress as this daemon last saw them. It does not block.
+// Unfinished returns the failbacks in progress as this daemon last saw them. It makes no call.
 func (s *Manager) Unfinished() []api.FailbackRun {
 	runs, _ := s.agent.Runs()
-	return slices.DeleteFunc(slices.Clone(runs), func(r api.FailbackRun) bool { return !unfinished(r) })
+	runs = slices.DeleteFunc(slices.Clone(runs), func(r api.FailbackRun) bool { return !unfinished(r) })
+	if st, _, _ := s.c.Cluster.Latest(); st != nil || s.atNode() {
+		return runs
+	}
+	var open []api.FailbackRun
+	for _, r := range runs { // the cluster is unreachable, so this gateway's permits decide
+		for _, m := range r.Machines {
+			if p, _ := s.gateway.Permits.Load(m.GroupID); p.Open() {
+				if p.Role == failback.AtHome {
+					r.Action = reclaimAdvice(r.FailbackScope)
+				}
+				open = append(open, r)
+				break
+			}
+		}
+	}
+	return open
 }
 
 // Health reports a task that fails.
@@ -18,7 +35,7 @@ func (s *Manager) Health() api.Health {
 	for _, r := range s.Unfinished() {
 		if failure := r.Progress().Waiting; failure != "" {
 			return api.Health{State: api.HealthDegraded, Reason: "the failback of " + r.Title() + " is held up: " + failure,
-				Action: api.Step("it continues when you have removed the cause; to see its progress", r.Command()+" --status")}
+				Action: cmp.Or(r.Action, api.Step("it continues when you have removed the cause; to see its progress", r.Command()+" --status"))}
 		}
 	}
 	return api.Health{State: api.HealthOK}

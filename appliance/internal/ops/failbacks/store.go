@@ -50,6 +50,7 @@ func (s raftStore) commit(ctx context.Context, changes ...*rpc.DocumentChange) (
 const (
 	permitFile = "permit.json"
 	imagesFile = "images.json"
+	keyFile    = "key"
 )
 
 func fileOf(p *daemon.Process, group, name string) (recordfile.File, error) {
@@ -90,6 +91,21 @@ type permitFiles struct{ Components }
 
 func (f permitFiles) Load(group string) (failback.Permit, error) {
 	return load[failback.Permit](f.Proc, group, permitFile)
+}
+
+// all returns the readable permits, and the errors of the others.
+func (f permitFiles) all() (permits []failback.Permit, damage error) {
+	groups, err := os.ReadDir(filepath.Join(f.Proc.Config.Data, "failbacks"))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	for _, group := range groups {
+		p, err := f.Load(group.Name())
+		if damage = errors.Join(damage, err); err == nil {
+			permits = append(permits, p)
+		}
+	}
+	return permits, damage
 }
 
 // Store passes the group's gate with the first permit of a failback. A replacement host has no group yet.

@@ -126,6 +126,9 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		case machines[i].Source == api.MachineDetected:
 			f.warn("%s has no stored machine definition, so its hardware is guessed. To store one, run on its gateway: weir group machine %s --from FILE", m.Group, shell.Word(g.GetName()))
 		}
+		if home := g.GetMachine().GetHome(); g.GetMachine().GetKind() == api.SourceVM && len(home.GetDisks()) > 0 && home.GetLibvirt() == "" {
+			f.warn("%s cannot fail back to its host, because it is not a VM of libvirt.", m.Group)
+		}
 		definitions[m.Group] = machines[i].Definition
 		f.checkVolumes(m.Group, g, disks, s.node())
 		s.checkAccess(&f, m.Group, g)

@@ -23,6 +23,7 @@ type vmFailback struct {
 	remote                             cli.Remote
 	in                                 api.FailbackRequest
 	yes, dryRun, status, cancel, force bool
+	release, undo                      bool
 }
 
 // FailbackCommand returns weir failback.
@@ -48,16 +49,18 @@ func FailbackCommand() *cobra.Command {
 	f.BoolVar(&b.in.Hold, "hold", false, "at the node: only copy; repeat the command without this flag to shut the machines down")
 	f.BoolVar(&b.yes, "yes", false, "at a gateway: do not ask")
 	f.BoolVar(&b.dryRun, "dry-run", false, "at a gateway: only show what the failback would change on its host")
-	f.StringVar(&b.in.Dir, "dir", "", "at a gateway: the `DIR` for the images of VMs that its host does not have (default: libvirt's default pool)")
+	f.StringVar(&b.in.Dir, "dir", "", "at a gateway: the `DIR` for new images and saved blocks (default: beside the VM's images, or libvirt's default pool)")
 	f.StringVar(&b.in.Libvirt, "libvirt", "", "at the gateway of a replacement host: the `URI` of libvirt (default qemu:///system)")
 	f.BoolVar(&b.status, "status", false, "only show the progress and the next command")
-	f.BoolVar(&b.cancel, "cancel", false, "keep the machines at the standby site; possible until the switch")
+	f.BoolVar(&b.cancel, "cancel", false, "keep the machines at the standby site; after the switch, only those that cannot start at home")
 	f.BoolVar(&b.force, "force", false, "with --cancel at the node: give up at any stage, and leave all machines as they are")
+	f.BoolVar(&b.release, "release", false, "at a home gateway, if the standby site is lost: let the VMs run on the last recovery point that has arrived")
+	f.BoolVar(&b.undo, "undo", false, "at a home gateway, if the standby site is lost: return the VMs to their state before the failback")
 	return c
 }
 
 func (b *vmFailback) check(c *cobra.Command) error {
-	starts := slices.ContainsFunc([]string{"to", "hold", "yes", "dry-run", "dir", "libvirt"}, c.Flags().Changed)
+	starts := slices.ContainsFunc([]string{"to", "hold", "yes", "dry-run", "dir", "libvirt", "release", "undo"}, c.Flags().Changed)
 	switch {
 	case b.in.Plan != "" && b.in.Machine != "", b.in.Plan == "" && b.in.Machine == "" && (starts || b.cancel || c.Flags().Changed("plan")):
 		return fmt.Errorf("%w: give either a machine, or --plan with the name of a plan", exit.ErrUsage)
@@ -65,6 +68,12 @@ func (b *vmFailback) check(c *cobra.Command) error {
 		return fmt.Errorf("%w: --force needs --cancel", exit.ErrUsage)
 	case b.status && b.cancel, starts && (b.status || b.cancel):
 		return fmt.Errorf("%w: --status and --cancel cannot be combined with each other, or with the flags that start a failback", exit.ErrUsage)
+	case b.release && b.undo:
+		return fmt.Errorf("%w: give either --release or --undo", exit.ErrUsage)
+	case b.release:
+		b.in.Reclaim = api.ReclaimRelease
+	case b.undo:
+		b.in.Reclaim = api.ReclaimUndo
 	}
 	return nil
 }
@@ -89,8 +98,11 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 		err = b.remote.Print(c, run, func(p *output.Printer) { showFailbackRun(p, run) })
 	}
 	switch {
-	case err != nil || !follows || run.Action != "":
+	case err != nil || !follows:
 		return err
+	case run.Action != "" && (run.Stage == api.StageStarting || run.Stage == api.StageCanceling):
+		return api.Advise(errors.New("a machine may be running at neither site"), "%s", run.Action)
+	case run.Action != "" || b.in.Reclaim != "":
 	case run.Ended.IsZero():
 		return api.Advise(errors.New("a task of the failback keeps failing; it is retried until you have removed the cause"), "%s", api.Step("to see the progress", run.Command()+" --status"))
 	case run.Stage == api.StageCanceled && !b.cancel:
