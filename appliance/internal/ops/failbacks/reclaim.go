@@ -28,9 +28,8 @@ func (s *Manager) adviseAlone(err error) error {
 	if err == nil || errors.Is(err, api.ErrConflict) || s.up() != nil {
 		return err
 	}
-	permits, _ := permitFiles{s.c}.all()
-	if i := slices.IndexFunc(permits, func(p failback.Permit) bool { return p.Open() && p.Role == failback.AtHome }); i >= 0 {
-		return api.Advise(err, "%s", reclaimAdvice(api.FailbackScope{Plan: permits[i].Plan, Machine: permits[i].Machine}))
+	if runs := s.fromPermits(); len(runs) > 0 {
+		return api.Advise(err, "%s", runs[0].Action)
 	}
 	return err
 }
@@ -77,7 +76,9 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 	defer cancel()
 	state, unreachable := s.exchange(asking, failback.Report{})
 	for _, p := range all {
-		if p.Role != failback.AtHome || !p.In(scope) {
+		// A permit of release 0.4.0 does not name its plan.
+		known, _ := s.agent.Find(func(r api.FailbackRun) bool { return r.ID == p.Failback })
+		if p.Role != failback.AtHome || !p.In(scope) && known.FailbackScope != scope {
 			continue
 		}
 		if i := slices.IndexFunc(state.Runs, func(r api.FailbackRun) bool { return r.ID == p.Failback && unfinished(r) }); i >= 0 {

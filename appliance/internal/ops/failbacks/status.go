@@ -10,24 +10,33 @@ import (
 
 // Unfinished returns the failbacks in progress as this daemon last saw them. It makes no call.
 func (s *Manager) Unfinished() []api.FailbackRun {
-	runs, _ := s.agent.Runs()
-	runs = slices.DeleteFunc(slices.Clone(runs), func(r api.FailbackRun) bool { return !unfinished(r) })
-	if st, _, _ := s.c.Cluster.Latest(); st != nil || s.atNode() {
-		return runs
+	if st, _, _ := s.c.Cluster.Latest(); st == nil && !s.atNode() {
+		return s.fromPermits()
 	}
-	var open []api.FailbackRun
-	for _, r := range runs { // the cluster is unreachable, so this gateway's permits decide
-		for _, m := range r.Machines {
-			if p, _ := s.gateway.Permits.Load(m.GroupID); p.Open() {
-				if p.Role == failback.AtHome {
-					r.Action = reclaimAdvice(r.FailbackScope)
-				}
-				open = append(open, r)
-				break
+	runs, _ := s.agent.Runs()
+	return slices.DeleteFunc(slices.Clone(runs), func(r api.FailbackRun) bool { return !unfinished(r) })
+}
+
+// fromPermits describes the failbacks to this host while the cluster is unreachable.
+func (s *Manager) fromPermits() (runs []api.FailbackRun) {
+	permits, _ := permitFiles{s.c}.all() // the gate reports a damaged permit
+	for _, p := range permits {
+		same := func(r api.FailbackRun) bool { return r.ID == p.Failback }
+		if !p.Open() || p.Role != failback.AtHome || slices.ContainsFunc(runs, same) {
+			continue
+		}
+		r, over := s.agent.Find(same)
+		if r.ID == "" {
+			r = api.FailbackRun{ID: p.Failback, FailbackScope: api.FailbackScope{Plan: p.Plan}, Stage: api.StageWaiting, Machines: []api.FailbackMachine{}}
+			if p.Plan == "" {
+				r.Machine = p.Machine
 			}
 		}
+		if r.Action = reclaimAdvice(r.FailbackScope); !over {
+			runs = append(runs, r)
+		}
 	}
-	return open
+	return runs
 }
 
 // Health reports a task that fails.
