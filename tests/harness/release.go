@@ -8,6 +8,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Release is a published version of Weir, with which this tree must stay compatible.
@@ -49,7 +52,20 @@ func (r Release) Build(ctx context.Context, log io.Writer) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(binary), 0o755); err != nil {
 		return "", err
 	}
-	// The binary is built beside its final place and renamed, so that an interrupted or concurrent build leaves no partial file.
+	// Several tests need the same release. The first builds it, and the others wait.
+	lock, err := os.Open(filepath.Dir(binary))
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	for errors.Is(unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) && ctx.Err() == nil {
+		fmt.Fprintln(log, "waiting for another build of release", r.Version)
+		time.Sleep(2 * time.Second)
+	}
+	if _, err := os.Stat(binary); err == nil {
+		return binary, nil
+	}
+	// The binary is built beside its final place and renamed, so that an interrupted build leaves no partial file.
 	src, err := os.MkdirTemp(filepath.Dir(binary), "_src")
 	if err != nil {
 		return "", err
@@ -65,7 +81,7 @@ func (r Release) Build(ctx context.Context, log io.Writer) (string, error) {
 	// Without -buildvcs=false the binary would report the commit of the enclosing checkout.
 	cmd := exec.CommandContext(ctx, "go", "build", "-v", "-trimpath", "-buildvcs=false", "-o", "weir", "./cmd/weir")
 	cmd.Dir = src
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off", "GOGC=600", "GOMEMLIMIT=2GiB")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("build of release %s: %w", r.Version, err)
