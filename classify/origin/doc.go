@@ -1,6 +1,7 @@
 // Package origin maps the bytes of a volume to their owners: a file (path, inode and offset) or a metadata structure of
 // the file system. ReadRanges and ReadChanged build a Tree with only the files that a range or a change affects.
-// OpenFiles looks up and walks files without building a Tree. Tree.At looks up an offset and Tree.File a path. Compare
+// OpenFiles and OpenMachine look up and walk files by the machine's own paths, without building a Tree.
+// Tree.At looks up an offset and Tree.File a path. Compare
 // reports which files were created, modified, renamed or deleted between two moments, and how many changed bytes each
 // accounts for.
 //

@@ -24,7 +24,7 @@ type Files struct {
 	systems   []layout.Found
 	locations []location
 	unread    []layout.Unreadable
-	absent    []fstabEntry
+	mounts    map[string]*mount // by mount point
 }
 
 // OpenFiles finds the file systems on a volume of size bytes, and their mount points.
@@ -33,8 +33,33 @@ func OpenFiles(ctx context.Context, r fs.View, size int64) (*Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread}
-	f.locations, f.absent, err = locationsOf(ctx, found)
+	return newFiles(ctx, found, make([]layout.Disk, 1))
+}
+
+// OpenMachine is OpenFiles for the first of a machine's disks, with the file systems and parts of logical volumes that it uses on the
+// others. It reads those disks only if the first one refers to them.
+func OpenMachine(ctx context.Context, disks []layout.Disk) (*Files, error) {
+	alone, err := OpenFiles(ctx, disks[0], disks[0].Size)
+	if err != nil || !alone.needsOtherDisks(ctx) {
+		return alone, err
+	}
+	found, err := layout.FindOnDisks(disks)
+	if err != nil {
+		return nil, err
+	}
+	f, err := newFiles(ctx, found, disks)
+	if err == nil && f.mounts == nil && alone.mounts != nil {
+		return alone, nil
+	}
+	return f, err
+}
+
+func newFiles(ctx context.Context, found *layout.Layout, disks []layout.Disk) (*Files, error) {
+	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread, locations: describeSystems(found)}
+	root, _, err := rootOf(ctx, found, f.locations)
+	if root >= 0 {
+		err = f.mountAll(ctx, root, disks)
+	}
 	return f, err
 }
 
@@ -64,14 +89,11 @@ func (f *Files) Unreadable() []string {
 // PathWarning explains to the user why the machine may see other files at path p than Files does. It returns "" if there is no
 // sign of that.
 func (f *Files) PathWarning(p string) string {
-	i, _ := inside(f.locations, p)
-	if i < 0 {
+	switch file, err := f.locate(p); {
+	case err != nil:
+		return err.Error()
+	case file == nil:
 		return strings.Join(f.Unreadable(), "; ")
-	}
-	for _, e := range f.absent {
-		if strings.HasPrefix(path.Clean(p)+"/", e.dir+"/") && len(e.dir) > len(f.locations[i].mount) {
-			return fmt.Sprintf("the machine mounts %q (%q) at %q, which is not found among the file systems that are read", e.device, e.kind, e.dir)
-		}
 	}
 	return ""
 }
@@ -165,11 +187,14 @@ func (f *Files) children(ctx context.Context, dir *FileAt, visit func(name strin
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		file, number := f.fileIn(dir.system, path.Join(dir.inner, name), nil), names[name]
-		if i := slices.IndexFunc(f.locations, func(l location) bool { return l.mount == file.Path }); i >= 0 {
-			file, number = f.fileIn(i, "/", nil), f.systems[i].Root()
+		file := f.fileIn(dir.mount, path.Join(dir.inner, name), path.Join(dir.Path, name))
+		if m := f.mounts[file.Path]; m != nil && m.unresolved == nil {
+			file = f.fileIn(m, m.inner, file.Path)
+			file.Inode, err = lookUp(ctx, file.on, m.inner)
+		} else {
+			file.Inode, err = file.on.Inode(names[name])
 		}
-		if file.Inode, err = file.on.Inode(number); err == nil {
+		if err == nil {
 			err = visit(name, file)
 		}
 		if err != nil {
@@ -208,13 +233,13 @@ type FileAt struct {
 	Inode *fs.Inode
 
 	on            layout.Found
-	system        int    // index of on in Files.systems
+	mount         *mount
 	inner         string // path within the file system
 	ignoreJournal bool
 }
 
-func (f *Files) fileIn(system int, inner string, ino *fs.Inode) *FileAt {
-	return &FileAt{Path: f.locations[system].outside(inner), Inode: ino, on: f.systems[system], system: system, inner: inner, ignoreJournal: f.IgnoreJournal}
+func (f *Files) fileIn(m *mount, inner, outer string) *FileAt {
+	return &FileAt{Path: outer, on: f.systems[m.system], mount: m, inner: inner, ignoreJournal: f.IgnoreJournal}
 }
 
 // FileID identifies a file on its volume. Hard links have the same FileID.
@@ -224,10 +249,10 @@ type FileID struct {
 }
 
 // ID returns the file's identity.
-func (f *FileAt) ID() FileID { return FileID{f.system, f.Inode.Number} }
+func (f *FileAt) ID() FileID { return FileID{f.mount.system, f.Inode.Number} }
 
 // Find returns the file at path p, or nil if there is none. It follows symbolic links in all but the last component,
-// and in the last one too if p ends with a slash.
+// and in the last one too if p ends with a slash. The error may be a MountError.
 func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
 	dir, name := path.Split(p)
 	dir, err := f.follow(ctx, dir)
@@ -238,15 +263,14 @@ func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
 }
 
 func (f *Files) at(ctx context.Context, p string) (*FileAt, error) {
-	i, rest := inside(f.locations, p)
-	if i < 0 {
-		return nil, nil
-	}
-	ino, err := lookUp(ctx, f.systems[i], rest)
-	if err != nil || ino == nil {
+	file, err := f.locate(p)
+	if file == nil {
 		return nil, err
 	}
-	return f.fileIn(i, rest, ino), nil
+	if file.Inode, err = lookUp(ctx, file.on, file.inner); file.Inode == nil {
+		return nil, err
+	}
+	return file, nil
 }
 
 // Runs are the locations of the file's content on the volume, in address order.

@@ -29,6 +29,9 @@ func (f *Files) follow(ctx context.Context, p string) (string, error) {
 		name, rest, _ = strings.Cut(rest, "/")
 		next, err := f.at(ctx, label+path.Join(at, name))
 		switch {
+		case errors.As(err, new(*MountError)) && rest != "": // The path may continue into a mount that is known.
+			at = path.Join(at, name)
+			continue
 		case err != nil || next == nil || links > linksMax:
 			return p, err
 		case next.Inode.Type != fs.Symlink:

@@ -2,10 +2,8 @@ package origin
 
 import (
 	"context"
-	"path"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/weirstor/weir/classify/fs"
@@ -14,9 +12,10 @@ import (
 
 // location is a file system's position on the volume and its mount point on the machine.
 type location struct {
-	label    string // position on the volume, such as "partition 2"
-	id, name string // the file system's own UUID and label
-	mount    string // mount point; if it is unknown (""), paths start with label
+	label string // position on the volume, such as "partition 2"
+	disk  int
+	links []string // its paths below /dev/disk
+	mount string   // mount point; if it is unknown (""), paths start with label
 }
 
 // outside converts a path within the file system to a path of the volume, by prefixing the mount point or the label.
@@ -34,172 +33,125 @@ func (s *location) outside(p string) string {
 	return s.mount + "/" + p
 }
 
-// inside is the inverse of outside. It finds the file system for a path of the volume by label or mount point, and
-// returns its index and the path within it. The index is -1 if there is none.
-func inside(locations []location, p string) (int, string) {
-	for i, s := range locations {
-		if rest, ok := strings.CutPrefix(p, s.label+":"); ok && s.label != "" && strings.HasPrefix(rest, "/") {
-			return i, path.Clean(rest)
-		}
-	}
-	if !strings.HasPrefix(p, "/") {
-		return -1, ""
-	}
-	p = path.Clean(p)
-	found := -1
-	for i, s := range locations {
-		under := s.mount == "/" || s.mount == "" && s.label == "" || s.mount != "" && (p == s.mount || strings.HasPrefix(p, s.mount+"/"))
-		if under && (found < 0 || len(s.mount) > len(locations[found].mount)) {
-			found = i
-		}
-	}
-	if found < 0 || len(locations[found].mount) <= 1 {
-		return found, p
-	}
-	return found, path.Clean("/" + p[len(locations[found].mount):])
-}
-
-// fstabMax is the size of the largest fstab that is read, in bytes.
-const fstabMax = 1 << 20
-
 // locationsOf finds the mount points of the file systems in the machine's fstab(5), so that paths look as they do on the
-// machine. File systems that fstab does not list are addressed by their label. absent holds the fstab entries that match
-// none of the file systems.
-func locationsOf(ctx context.Context, found *layout.Layout) (locations []location, absent []fstabEntry, err error) {
-	locations = make([]location, len(found.Systems))
-	for i, s := range found.Systems {
-		locations[i].label = s.Label
-		locations[i].id, locations[i].name = identity(s.FileSystem)
-	}
+// machine. File systems that fstab does not list are addressed by their label.
+func locationsOf(ctx context.Context, found *layout.Layout) ([]location, error) {
+	locations := describeSystems(found)
 	root, table, err := rootOf(ctx, found, locations)
-	if root == nil {
-		return locations, nil, err
+	if root < 0 {
+		return locations, err
 	}
-	root.mount = "/"
+	locations[root].mount = "/"
 	top := rootDevice(table)
 	for _, e := range table {
-		switch o := named(locations, e.device, top, root.label); {
-		case e.dir == "/":
-		case o == nil:
-			absent = append(absent, e)
-		case o.mount == "":
-			o.mount = e.dir
+		if i := named(locations, e.device, top, locations[root]); i >= 0 && e.dir != "/" && locations[i].mount == "" {
+			locations[i].mount = e.dir
 		}
 	}
-	return locations, absent, nil
+	return locations, nil
 }
 
-// rootOf returns the root file system and its fstab, or nil if none is found. Because a copy of a root also has an fstab,
+func describeSystems(found *layout.Layout) []location {
+	locations := make([]location, len(found.Systems))
+	for i, s := range found.Systems {
+		uuid, name := identity(s.FileSystem)
+		locations[i] = location{label: s.Label, disk: s.Disk, links: append(s.DeviceLinks(), "by-uuid/"+strings.ToLower(uuid), "by-label/"+name)}
+	}
+	return locations
+}
+
+// rootOf returns the index of the root file system and its fstab, or -1 if none is found. Because a copy of a root also has an fstab,
 // it prefers a file system whose fstab mounts that same file system at "/". The second choice is one that contains
 // Windows, or whose fstab names a root that is not on this volume. The last choice is the only file system, unless the
-// root could be in a part of the volume that cannot be read.
-func rootOf(ctx context.Context, found *layout.Layout, locations []location) (root *location, table []fstabEntry, err error) {
+// root could be in a part of the volume that cannot be read. A root on another disk counts only if the first disk has its /boot.
+func rootOf(ctx context.Context, found *layout.Layout, locations []location) (root int, table []fstabEntry, err error) {
+	root = -1
+	var own []int
 	for i, s := range found.Systems {
 		entries, err := readFstab(ctx, s)
+		top := rootDevice(entries)
+		bootsFromFirst := func(e fstabEntry) bool {
+			boot := named(locations, e.device, top, locations[i])
+			return e.dir == "/boot" && boot >= 0 && locations[boot].disk == 0
+		}
+		if s.Disk == 0 {
+			own = append(own, i)
+		} else if !slices.ContainsFunc(entries, bootsFromFirst) {
+			continue
+		}
 		var windows *fs.Inode
 		if err == nil && s.Kind() == "ntfs" {
 			windows, err = lookUp(ctx, s, "/Windows/System32")
 		}
-		if err != nil {
-			return nil, nil, err
-		}
-		top := rootDevice(entries)
 		switch {
-		case top != "" && named(locations[i:i+1], top, top, s.Label) != nil:
-			return &locations[i], entries, nil
-		case root == nil && (windows != nil || top != "" && named(locations, top, top, s.Label) == nil):
-			root, table = &locations[i], entries
+		case err != nil:
+			return -1, nil, err
+		case top != "" && named(locations[i:i+1], top, top, locations[i]) >= 0:
+			return i, entries, nil
+		case root < 0 && (windows != nil || top != "" && named(locations, top, top, locations[i]) < 0):
+			root, table = i, entries
 		}
 	}
-	if root == nil && len(locations) == 1 && !slices.ContainsFunc(found.Unread, layout.Unreadable.MayBeRoot) {
-		root = &locations[0]
+	if root < 0 && len(own) == 1 && !slices.ContainsFunc(found.Unread, layout.Unreadable.MayBeRoot) {
+		root = own[0]
 	}
 	return root, table, nil
 }
 
-// rootDevice returns the device that an fstab mounts at "/", or "".
-func rootDevice(table []fstabEntry) string {
-	if i := slices.IndexFunc(table, func(e fstabEntry) bool { return e.dir == "/" }); i >= 0 {
-		return table[i].device
-	}
-	return ""
-}
-
-// fstabEntry is one line of an fstab.
-type fstabEntry struct{ device, dir, kind string }
-
-// readFstab parses /etc/fstab. It returns no entries if the file is missing or unreadable.
-func readFstab(ctx context.Context, s layout.Found) ([]fstabEntry, error) {
-	ino, err := lookUp(ctx, s, "/etc/fstab")
-	if err != nil || ino == nil || ino.Type != fs.File || ino.Size > fstabMax || unreadable(ino) != "" {
-		return nil, err
-	}
-	text := make([]byte, ino.Size)
-	if err := newContent(ino, s.View).ReadAt(text, 0); err != nil {
-		return nil, err
-	}
-	var out []fstabEntry
-	for line := range strings.Lines(string(text)) {
-		words := strings.Fields(line)
-		if len(words) < 3 || strings.HasPrefix(words[0], "#") || !strings.HasPrefix(words[1], "/") {
-			continue
-		}
-		out = append(out, fstabEntry{unescape(words[0]), path.Clean(unescape(words[1])), words[2]})
-	}
-	return out, nil
-}
-
-var octal = regexp.MustCompile(`\\[0-7]{3}`)
-
-// unescape decodes the octal escapes in an fstab field, such as \040 for a space.
-func unescape(s string) string {
-	return octal.ReplaceAllStringFunc(s, func(o string) string {
-		n, _ := strconv.ParseUint(o[1:], 8, 16)
-		return string([]byte{byte(n)})
-	})
-}
-
 var partitionName = regexp.MustCompile(`^/dev/([^/]*?\d+p|[^/]*?[^\d/])(\d+)$`)
 
-// named returns the file system that an fstab device field refers to, or nil. top is the device field of the root, and
-// root is the root's label. A name like /dev/sda2 matches only if it is on the same disk as top, and top's partition
-// number agrees with root.
-func named(locations []location, device, top, root string) *location {
-	is := func(location) bool { return false }
-	kind, id, _ := strings.Cut(device, "=")
-	id = strings.Trim(id, `"`)
-	switch {
-	case kind == "UUID":
-		is = func(s location) bool { return s.id != "" && strings.EqualFold(s.id, id) }
-	case kind == "LABEL":
-		is = func(s location) bool { return s.name != "" && s.name == id }
-	case strings.HasPrefix(device, "/dev/disk/by-uuid/"):
-		is = func(s location) bool { return s.id != "" && strings.EqualFold(s.id, path.Base(device)) }
-	case strings.HasPrefix(device, "/dev/mapper/"):
-		is = func(s location) bool { return mapperName(s.label) == path.Base(device) }
-	case partitionName.MatchString(device):
-		m, of := partitionName.FindStringSubmatch(device), partitionName.FindStringSubmatch(top)
-		if of != nil && of[1] == m[1] && root == "partition "+of[2] {
-			is = func(s location) bool { return s.label == "partition "+m[2] }
+// named returns the index of the file system that an fstab device field refers to, or -1. top is the device field of the root. Copies
+// have the same names, so a file system on another disk than the root's must be the only match, or a member of a mirror.
+func named(locations []location, device, top string, root location) int {
+	is, match, ambiguous := matcher(device, top, root.label), -1, false
+	for i, s := range locations {
+		switch {
+		case !is(s):
+		case s.disk == root.disk:
+			return i
+		case match < 0:
+			match = i
+		case !strings.Contains(s.label, "md member") || !strings.Contains(locations[match].label, "md member"):
+			ambiguous = true
 		}
-	default: // /dev/GROUP/VOLUME
-		is = func(s location) bool { _, lv, ok := strings.Cut(s.label, "lvm "); return ok && "/dev/"+lv == device }
 	}
-	if i := slices.IndexFunc(locations, is); i >= 0 {
-		return &locations[i]
+	if ambiguous {
+		return -1
 	}
-	return nil
+	return match
 }
 
-// mapperName returns a logical volume's name in /dev/mapper, where hyphens in the group and volume names are doubled.
-func mapperName(label string) string {
-	_, lv, _ := strings.Cut(label, "lvm ")
-	group, volume, ok := strings.Cut(lv, "/")
-	if !ok {
-		return ""
+// matcher returns the test for an fstab device field. A name like /dev/sda2 matches only if it is on the same disk as top, and top's
+// partition number agrees with the root's label.
+func matcher(device, top, root string) func(location) bool {
+	if link := deviceLink(device); link != "" {
+		return func(s location) bool { return !strings.HasSuffix(link, "/") && slices.Contains(s.links, link) }
 	}
-	double := func(s string) string { return strings.ReplaceAll(s, "-", "--") }
-	return double(group) + "-" + double(volume)
+	m, of := partitionName.FindStringSubmatch(device), partitionName.FindStringSubmatch(top)
+	return func(s location) bool {
+		return m != nil && of != nil && of[1] == m[1] && root == "partition "+of[2] && s.label == "partition "+m[2]
+	}
+}
+
+// deviceLink returns the path below /dev/disk that is equivalent to an fstab device field, or "".
+func deviceLink(device string) (link string) {
+	tag, value, tagged := strings.Cut(device, "=")
+	rest, isDevice := strings.CutPrefix(device, "/dev/")
+	switch dir, name, nested := strings.Cut(rest, "/"); {
+	case tagged && !isDevice:
+		link = "by-" + strings.ToLower(tag) + "/" + strings.Trim(value, `"`)
+	case !isDevice || !nested:
+	case dir == "disk":
+		link = name
+	case dir == "mapper":
+		link = "by-id/dm-name-" + name
+	default: // /dev/GROUP/VOLUME
+		link = "by-id/dm-name-" + strings.ReplaceAll(strings.ReplaceAll(rest, "-", "--"), "/", "-")
+	}
+	if strings.HasPrefix(link, "by-uuid/") || strings.HasPrefix(link, "by-partuuid/") {
+		return strings.ToLower(link)
+	}
+	return link
 }
 
 // identity returns a file system's UUID and label, or empty strings if its reader does not provide them.

@@ -63,7 +63,7 @@ func TestRootInLVM(t *testing.T) {
 		}
 	}
 	for _, device := range []string{"/dev/my-vg/data1", "/dev/mapper/my--vg-data1"} {
-		if named([]location{{label: "partition 2: lvm my-vg/data1"}}, device, "", "") == nil {
+		if deviceLink(device) != "by-id/dm-name-my--vg-data1" {
 			t.Errorf("%s is not found", device)
 		}
 	}

@@ -83,7 +83,7 @@ func read(ctx context.Context, r fs.View, size int64, fill func(*Tree, layout.Fo
 // build is like read for file systems that were already found. If regions is nil, the Tree cannot look up offsets.
 func build(ctx context.Context, found *layout.Layout, regions *classify.Map, fill func(*Tree, layout.Found, *system) error) (*Tree, error) {
 	t := &Tree{Complete: true, name: found.Name(), regions: regions}
-	locations, _, err := locationsOf(ctx, found)
+	locations, err := locationsOf(ctx, found)
 	if err != nil {
 		return nil, err
 	}

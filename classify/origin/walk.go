@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
-	"strings"
 
 	"github.com/weirstor/weir/classify/fs"
 )
@@ -26,14 +24,20 @@ type Visitor interface {
 // Walk visits top and everything below it, depth first and in order of name. It enters the file systems that are mounted below
 // top, and does not follow symbolic links. Every file is either visited or reported as skipped.
 func (f *Files) Walk(ctx context.Context, top *FileAt, v Visitor) error {
-	w := &walker{files: f, visitor: v, entered: map[FileID]bool{}}
+	w := &walker{files: f, visitor: v, entered: map[mountedDir]bool{}}
 	return w.walk(ctx, ".", top, 0)
 }
 
 type walker struct {
 	files   *Files
 	visitor Visitor
-	entered map[FileID]bool // directories; a damaged file system can list one several times, or inside itself
+	entered map[mountedDir]bool // directories; a damaged file system can list one several times, or inside itself
+}
+
+// mountedDir identifies a directory in one mount. A bind mount shows the same directory a second time.
+type mountedDir struct {
+	mount *mount
+	inode uint64
 }
 
 func (w *walker) walk(ctx context.Context, name string, file *FileAt, depth int) error {
@@ -48,34 +52,32 @@ func (w *walker) walk(ctx context.Context, name string, file *FileAt, depth int)
 	if err != nil || file.Inode.Type != fs.Dir {
 		return err
 	}
-	w.entered[file.ID()] = true
+	if m := w.files.mounts[file.Path]; m != nil && m.unresolved != nil {
+		if m.unresolved.entry.holdsData() {
+			w.visitor.Skip(file.Path, m.unresolved)
+		}
+		return nil
+	}
+	w.entered[mountedDir{file.mount, file.Inode.Number}] = true
 	err = w.files.children(ctx, file, func(base string, child *FileAt) error {
 		return w.walk(ctx, path.Join(name, base), child, depth+1)
 	})
 	if file.Inode.Partial {
 		w.visitor.Skip(file.Path, errors.New("entries are missing: the directory is damaged or too large"))
 	}
-	if i := slices.IndexFunc(w.files.absent, func(e fstabEntry) bool { return e.dir == file.Path && e.onDisk() }); i >= 0 {
-		e := w.files.absent[i]
-		w.visitor.Skip(file.Path, fmt.Errorf("the machine mounts %q (%q) here, which is on another volume or cannot be read", e.device, e.kind))
-	}
 	return err
 }
 
 func (w *walker) check(file *FileAt, depth int) error {
-	switch {
+	switch m := w.files.mounts[file.Path]; {
 	case file.Inode == nil:
 		return fmt.Errorf("%w: its inode is damaged or not in use", ErrUnreadable)
-	case w.entered[file.ID()]:
+	case w.entered[mountedDir{file.mount, file.Inode.Number}]:
 		return fmt.Errorf("%w: the directory has a second name, so the file system is damaged", ErrUnreadable)
+	case m != nil && m.unresolved != nil && file.Inode.Type != fs.Dir:
+		return fmt.Errorf("%w: %w", ErrUnreadable, m.unresolved)
 	case depth > maxWalkDepth:
 		return fmt.Errorf("%w: it is more than %d directories deep", ErrUnreadable, maxWalkDepth)
 	}
 	return file.Check()
-}
-
-// onDisk reports whether the entry mounts a block device, unlike proc, tmpfs or a network file system.
-func (e fstabEntry) onDisk() bool {
-	tag, _, _ := strings.Cut(e.device, "=")
-	return strings.HasPrefix(e.device, "/dev/") && !strings.Contains(e.kind, "iso9660") || slices.Contains([]string{"UUID", "LABEL", "PARTUUID", "PARTLABEL"}, tag)
 }

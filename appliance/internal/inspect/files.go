@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -124,6 +125,9 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 		return api.FilePlace{}, err
 	}
 	f, err := files.Find(ctx, path)
+	if errors.As(err, new(*origin.MountError)) {
+		err = fmt.Errorf("%w: file %q on %s: %w", api.ErrNotFound, path, volume, err)
+	}
 	if err != nil {
 		return api.FilePlace{}, err
 	}

@@ -95,7 +95,7 @@ func OpenFiles(ctx context.Context, d target.Device) (*origin.Files, error) {
 // and otherwise p itself.
 func GuestPath(ctx context.Context, files *origin.Files, p string) (string, error) {
 	if unescaped := api.UnescapePath(p); unescaped != p {
-		if f, err := files.Find(ctx, unescaped); f != nil || err != nil {
+		if f, err := files.Find(ctx, unescaped); f != nil || err != nil && !errors.As(err, new(*origin.MountError)) {
 			return unescaped, err
 		}
 	}

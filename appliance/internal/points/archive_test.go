@@ -244,9 +244,9 @@ func runTar(t *testing.T, archive []byte, args ...string) {
 // TestUnreadableFilesAreListed damages an ext4 in several ways. Each loss must be reported, and the other files restored.
 func TestUnreadableFilesAreListed(t *testing.T) {
 	tree, image := t.TempDir(), fstest.Empty(t, 8<<20)
-	for _, name := range []string{"good", "encrypted", "cleared", "broken/lost", "loop/file", "names/..Xescape", "names/kept", "etc/fstab", "data/.keep"} {
+	for _, name := range []string{"good", "encrypted", "cleared", "broken/lost", "loop/file", "names/..Xescape", "names/kept", "etc/fstab", "data/hidden", "tmp/hidden"} {
 		path := filepath.Join(tree, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("/dev/sda / ext4 defaults\n/dev/sdb1 /data xfs defaults\ntmpfs /loop tmpfs defaults\n"), 0o644))
+		must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("/dev/sda / ext4 defaults\n/dev/sdb1 /data xfs defaults\ntmpfs /tmp tmpfs defaults\n"), 0o644))
 	}
 	fstest.Tool(t, "e2fsprogs", "mkfs.ext4", "-q", "-F", "-O", "^metadata_csum", "-d", tree, image)
 	for _, command := range []string{"sif /encrypted flags 0x80800", "clri /cleared", "ln /loop /loop/again", "zap_block -f /broken 0"} {
@@ -265,7 +265,7 @@ func TestUnreadableFilesAreListed(t *testing.T) {
 		t.Errorf("skipped %q, want %q", result.Skipped, want)
 	}
 	got := slices.Sorted(maps.Keys(describeTree(t, restored, false)))
-	if want := " /broken /data /data/.keep /etc /etc/fstab /good /loop /loop/file /lost+found /names /names/kept"; strings.Join(got, " ") != want {
+	if want := " /broken /data /etc /etc/fstab /good /loop /loop/file /lost+found /names /names/kept /tmp"; strings.Join(got, " ") != want {
 		t.Errorf("restored %q, want %q", got, want)
 	}
 	if copied, err := filetree.Copy(io.Discard, bytes.NewReader(archive)); err != nil || !slices.Equal(copied.Skipped, result.Skipped) {

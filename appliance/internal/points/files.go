@@ -13,7 +13,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
+	"github.com/weirstor/weir/appliance/machine/attach"
 	"github.com/weirstor/weir/classify/fs"
+	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/classify/origin"
 )
 
@@ -32,11 +34,11 @@ type fileSystemCache struct {
 }
 
 // use calls look with the file systems of a point, which replace those of any other point in the cache. Calls are serialized.
-func (r *fileSystemCache) use(ctx context.Context, d *pointdev.Device, look func(*origin.Files) error) error {
+func (r *fileSystemCache) use(ctx context.Context, d *guestVolume, look func(*origin.Files) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.files == nil || r.mu.id != d.ID() || time.Now().After(r.mu.until) {
-		files, err := pointdev.OpenFiles(ctx, d)
+		files, err := d.openFiles(ctx)
 		if err != nil {
 			return err
 		}
@@ -58,8 +60,32 @@ func (r *fileSystemCache) forget() {
 	r.mu.files = nil
 }
 
+// guestVolume is a volume at a point, with the other volumes of that point, which its file systems may mount.
+type guestVolume struct {
+	*pointdev.Device
+	others []*pointdev.Device
+	advice string // for files that only a kernel can read
+}
+
+func (d *guestVolume) openFiles(ctx context.Context) (*origin.Files, error) {
+	var disks []layout.Disk
+	for _, x := range append([]*pointdev.Device{d.Device}, d.others...) {
+		name, _, _ := strings.Cut(x.Name, "@")
+		disks = append(disks, layout.Disk{View: pointdev.NewReadAhead(x), Name: name, Size: x.Size()})
+	}
+	return origin.OpenMachine(ctx, disks)
+}
+
+// explain adds advice to the error for a path below a mount that cannot be resolved.
+func (d *guestVolume) explain(path string, err error) error {
+	if errors.As(err, new(*origin.MountError)) {
+		return api.Advise(fmt.Errorf("%w: %q in %s: %w", api.ErrNotFound, path, d.Name, err), "%s", d.advice)
+	}
+	return err
+}
+
 // volumeInPoint finds the volume of a group at a point. The name of the volume may be left out when the point has one.
-func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string) (*pointdev.Device, error) {
+func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string) (*guestVolume, error) {
 	if _, err := s.cluster.Up(); err != nil {
 		return nil, err
 	}
@@ -73,7 +99,17 @@ func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string)
 		}
 		volume = p.Volumes[0].Name
 	}
-	return pointdev.At(s.cluster.Calls, p, volume, point)
+	named, err := pointdev.At(s.cluster.Calls, p, volume, point)
+	if err != nil {
+		return nil, err
+	}
+	d := &guestVolume{Device: named, advice: attach.MountClone(group + "/" + named.Name)}
+	for _, v := range p.Volumes {
+		if other, err := pointdev.At(s.cluster.Calls, p, v.Name, point); err == nil && other.Name != named.Name { // not one in its first sync
+			d.others = append(d.others, other)
+		}
+	}
+	return d, nil
 }
 
 // PointFiles implements admin.PointFiles.
@@ -87,10 +123,10 @@ func (s *Reader) PointFiles(ctx context.Context, group, point, volume, path stri
 		return err
 	})
 	out.Point = point
-	return out, err
+	return out, d.explain(path, err)
 }
 
-func listPoint(ctx context.Context, d *pointdev.Device, files *origin.Files, path string, limit int) (api.PointFiles, error) {
+func listPoint(ctx context.Context, d *guestVolume, files *origin.Files, path string, limit int) (api.PointFiles, error) {
 	volume, _, _ := strings.Cut(d.Name, "@")
 	out := api.PointFiles{Volume: volume, FileSystem: files.FileSystem(), Complete: files.ReplayWarning() == "", Items: []api.PointFile{}}
 	path, err := pointdev.GuestPath(ctx, files, path)
@@ -135,21 +171,18 @@ func describeEntry(e origin.Entry) api.PointFile {
 	return f
 }
 
-// mountAdvice is the advice for files that only a kernel can read.
-const mountAdvice = "mount a clone of the point, and look there"
-
 // notInPoint returns the error for a missing path, with the reason why the path may exist on the machine nevertheless.
-func notInPoint(what, path string, d *pointdev.Device, files *origin.Files) error {
+func notInPoint(what, path string, d *guestVolume, files *origin.Files) error {
 	err := fmt.Errorf("%w: %s %q in %s", api.ErrNotFound, what, path, d.Name)
 	if why := cmp.Or(files.PathWarning(path), files.ReplayWarning()); why != "" {
-		return api.Advise(fmt.Errorf("%w: %s", err, why), mountAdvice)
+		return api.Advise(fmt.Errorf("%w: %s", err, why), "%s", d.advice)
 	}
 	return err
 }
 
 // openFile finds a file that can be read. It does not use the cache, because the content is read while others browse.
-func openFile(ctx context.Context, d *pointdev.Device, path string, ignoreJournal bool) (*origin.Files, *origin.FileAt, error) {
-	files, err := pointdev.OpenFiles(ctx, d)
+func openFile(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (*origin.Files, *origin.FileAt, error) {
+	files, err := d.openFiles(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -159,14 +192,14 @@ func openFile(ctx context.Context, d *pointdev.Device, path string, ignoreJourna
 	}
 	f, err := files.Find(ctx, path)
 	if f == nil {
-		return nil, nil, cmp.Or(err, notInPoint("file", path, d, files))
+		return nil, nil, cmp.Or(d.explain(path, err), notInPoint("file", path, d, files))
 	}
 	if err = f.Check(); err == nil {
 		return files, f, nil
 	}
-	advice := mountAdvice
+	advice := d.advice
 	if errors.Is(err, origin.ErrJournal) {
-		advice += "; or add --ignore-journal, and check the files that were changed shortly before the point"
+		advice = api.Steps(advice, "Or add --ignore-journal, and check the files that were changed shortly before the point.")
 	}
 	return nil, nil, api.Advise(api.Unsupported(fmt.Errorf("%q %w", path, err)), "%s", advice)
 }

@@ -17,6 +17,8 @@ type layer struct {
 	segs []segment
 	// doubt explains why the partition table does not confirm this device's layout. Inner layers inherit it.
 	doubt string
+	// alias and id are the device's paths below /dev/disk by its name and by its UUID, such as "by-partlabel/home", or "".
+	alias, id string
 }
 
 // whole returns a layer that consists of the n bytes at offset off of the volume.

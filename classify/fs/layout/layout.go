@@ -28,19 +28,25 @@ type Layout struct {
 	add        func(off, n int64, kind fs.Region)
 	replay     bool
 	listUnread bool
-	layers     int   // number of layers examined so far
-	text       int64 // bytes of LVM metadata read so far
+	layers     int                 // number of layers examined so far
+	text       int64               // bytes of LVM metadata read so far
+	disk       int                 // index of the disk that is being searched
+	split      map[string]*splitLV // by lvmLV.id; only FindOnDisks joins logical volumes
 }
 
 // Found is a file system together with its location on the volume.
 type Found struct {
 	fs.FileSystem
 	Label    string    // location, such as "partition 2" or "partition 3: lvm vg0/root"; "" for the whole volume
+	Disk     int       // index of the first disk that it lies on, for FindOnDisks
 	Replayed fs.Replay // result of the journal replay
 	View     fs.View   // content as a mount would see it, addressed by file system offsets
 	on       *layer
 	beside   bool // its volume group has logical volumes that are not linear
 }
+
+// DeviceLinks returns the paths below /dev/disk that Linux gives to the file system's partition or logical volume.
+func (s Found) DeviceLinks() []string { return []string{s.on.alias, s.on.id} }
 
 // OnVolume maps the n bytes at offset off of the file system to the volume. It calls f with the file system offset,
 // volume offset and length of each piece.
@@ -112,7 +118,7 @@ func (l *Layout) system(on *layer, label string) (bool, error) {
 		if f == nil && err == nil {
 			continue
 		}
-		s, why := Found{FileSystem: f, Label: label, Replayed: replayed, View: view, on: on}, ""
+		s, why := Found{FileSystem: f, Label: label, Disk: l.disk, Replayed: replayed, View: view, on: on}, ""
 		if err == nil && l.replay {
 			why, err = s.unconfirmed()
 		}
@@ -188,7 +194,7 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	before := len(l.names)
 	for _, p := range parts {
 		in, name, known := on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), len(l.names)
-		in.doubt = cmp.Or(in.doubt, p.whyUntrusted(parts))
+		in.doubt, in.alias, in.id = cmp.Or(in.doubt, p.whyUntrusted(parts)), "by-partlabel/"+p.name, "by-partuuid/"+p.uuid
 		if err := l.probe(in, name, depth+1); err != nil {
 			return true, err
 		}

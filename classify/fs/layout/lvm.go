@@ -17,6 +17,11 @@ const (
 	maxLVMSegments  = 1 << 14
 )
 
+// LogicalVolume is the Kind of an Unreadable logical volume.
+const LogicalVolume = "logical volume"
+
+const notLinear = "it is not linear, or a part of it is on a disk that is not read"
+
 // physical searches the logical volumes that are linear and lie entirely on this LVM2 physical volume. Source: LVM2,
 // lib/format_text/layout.h (struct pv_header, mda_header, raw_locn) and lib/label/label.h.
 func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
@@ -31,18 +36,25 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	before, first := len(l.names), len(l.Systems)
 	vg := parseVG(text, pv.uuid)
 	for _, lv := range vg.volumes {
-		if err := l.probe(on.within(vg.segmentsOf(lv)), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
+		if err := l.probe(vg.deviceOf(lv, on), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
 			return true, err
+		}
+	}
+	for _, lv := range vg.split {
+		if l.split == nil {
+			vg.others = append(vg.others, lv.name)
+		} else {
+			l.addPart(vg, lv, on, label)
 		}
 	}
 	for i := first; i < len(l.Systems) && len(vg.others) > 0; i++ {
 		l.Systems[i].beside = true
 	}
 	for _, name := range vg.others {
-		l.addUnreadable(Unreadable{"logical volume", join(label, "lvm "+vg.name+"/"+name), "it is not linear, or not on this volume alone"})
+		l.addUnreadable(Unreadable{LogicalVolume, join(label, "lvm "+vg.name+"/"+name), notLinear})
 	}
 	for _, name := range vg.merging {
-		l.addUnreadable(Unreadable{"logical volume", join(label, "lvm "+vg.name+"/"+name), "an LVM snapshot is being merged into it"})
+		l.addUnreadable(Unreadable{LogicalVolume, join(label, "lvm "+vg.name+"/"+name), "an LVM snapshot is being merged into it"})
 	}
 	l.prefix("lvm", before)
 	return true, nil

@@ -9,6 +9,9 @@ import (
 // lvmVG is a volume group as one of its physical volumes sees it.
 type lvmVG struct {
 	others   []string // visible logical volumes that are not linear
+	split    []lvmLV  // linear logical volumes that are not on this physical volume alone
+	id       string
+	version  int64    // of the metadata
 	merging  []string // logical volumes into which a snapshot is being merged
 	name     string
 	extent   int64 // bytes
@@ -18,10 +21,12 @@ type lvmVG struct {
 	segments int // number of segments parsed so far
 }
 
-// lvmLV is a logical volume all of whose segments are linear and lie on this physical volume.
+// lvmLV is a logical volume all of whose segments are linear.
 type lvmLV struct {
-	name string
-	segs []lvmSegment
+	name    string
+	id      string // the UUIDs of the group and the volume, as the device mapper joins them
+	extents int64
+	segs    []lvmSegment // those on this physical volume
 }
 
 type lvmSegment struct{ in, n, out int64 } // in units of extents
@@ -35,6 +40,14 @@ func (vg *lvmVG) segmentsOf(lv lvmLV) []segment {
 	return out
 }
 
+// deviceOf returns the part of lv that lies on the physical volume pv.
+func (vg *lvmVG) deviceOf(lv lvmLV, pv *layer) *layer {
+	d := pv.within(vg.segmentsOf(lv))
+	double := func(s string) string { return strings.ReplaceAll(s, "-", "--") }
+	d.alias, d.id = "by-id/dm-name-"+double(vg.name)+"-"+double(lv.name), "by-id/dm-uuid-LVM-"+lv.id
+	return d
+}
+
 // parseVG parses the text metadata of a volume group. The result's volumes are the linear logical volumes that lie
 // entirely on the physical volume with this UUID. Invalid text yields an empty group.
 func parseVG(text []byte, uuid string) *lvmVG {
@@ -44,7 +57,7 @@ func parseVG(text []byte, uuid string) *lvmVG {
 		if n.section("physical_volumes") == nil {
 			continue
 		}
-		vg.name = n.name
+		vg.name, vg.id, vg.version = n.name, n.text("id"), n.number("seqno")
 		vg.extent = n.number("extent_size") * 512
 		for _, pv := range n.section("physical_volumes").sections {
 			if strings.ReplaceAll(pv.text("id"), "-", "") == uuid {
@@ -77,16 +90,19 @@ func mergeTargets(lvs *lvmNode) (origins []string) {
 	return origins
 }
 
-// addLV adds a visible logical volume to vg.volumes if it is linear, and otherwise to vg.others. A hidden one is skipped
+// addLV adds a visible logical volume to vg.volumes, vg.split or vg.others. A hidden one is skipped
 // because it is part of another: the data of a thin pool, or the origin of a cache that holds newer blocks.
 func (vg *lvmVG) addLV(n *lvmNode) {
 	if status := n.lists["status"]; status != nil && !slices.Contains(status, "VISIBLE") || slices.Contains(vg.merging, n.name) {
 		return
 	}
-	if lv, ok := vg.linear(n); ok {
-		vg.volumes = append(vg.volumes, lv)
-	} else {
+	switch lv, ok := vg.linear(n); {
+	case !ok:
 		vg.others = append(vg.others, n.name)
+	case len(lv.segs) < len(n.sections):
+		vg.split = append(vg.split, lv)
+	default:
+		vg.volumes = append(vg.volumes, lv)
 	}
 }
 
@@ -94,11 +110,11 @@ func (vg *lvmVG) addLV(n *lvmNode) {
 var lvmStatusKnown = []string{"READ", "WRITE", "WRITE_LOCKED", "VISIBLE", "FIXED_MINOR"}
 
 func (vg *lvmVG) linear(n *lvmNode) (lvmLV, bool) {
-	lv := lvmLV{name: n.name}
+	lv := lvmLV{name: n.name, id: strings.ReplaceAll(vg.id+n.text("id"), "-", "")}
 	for _, s := range n.sections {
 		list := s.lists["stripes"]
 		vg.segments++
-		if s.text("type") != "striped" || s.number("stripe_count") != 1 || len(list) != 2 || list[0] != vg.self || vg.segments > maxLVMSegments {
+		if s.text("type") != "striped" || s.number("stripe_count") != 1 || len(list) != 2 || vg.segments > maxLVMSegments {
 			return lv, false
 		}
 		out, err := strconv.ParseInt(list[1], 10, 64)
@@ -107,10 +123,13 @@ func (vg *lvmVG) linear(n *lvmNode) (lvmLV, bool) {
 		if err != nil || out < 0 || seg.in < 0 || seg.n <= 0 || out > room || seg.in > room || seg.n > room {
 			return lv, false
 		}
-		lv.segs = append(lv.segs, seg)
+		lv.extents = max(lv.extents, seg.in+seg.n)
+		if list[0] == vg.self {
+			lv.segs = append(lv.segs, seg)
+		}
 	}
 	unknown := slices.ContainsFunc(n.lists["status"], func(word string) bool { return !slices.Contains(lvmStatusKnown, word) })
-	return lv, len(lv.segs) > 0 && !unknown
+	return lv, lv.extents > 0 && !unknown
 }
 
 // lvmNode is a section of LVM's text format: name { key = value … subsections }.

@@ -2,7 +2,10 @@ package layout
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
+	"strings"
+	"unicode/utf16"
 
 	"github.com/weirstor/weir/classify/fs"
 )
@@ -20,6 +23,7 @@ type partition struct {
 	off, len    int64
 	number      int    // partition number, as Linux assigns it
 	kind        string // the partition type, from mbrType or gptType
+	uuid, name  string // PARTUUID and PARTLABEL
 	badChecksum bool   // the GPT's entries do not match their CRC
 }
 
@@ -51,6 +55,9 @@ func readPartitions(r fs.View, size int64, add func(off, n int64, kind fs.Region
 	parts, err := readMBR(r, size, mbr[:], add)
 	if err != nil || parts == nil {
 		return "", nil, err
+	}
+	for i, p := range parts {
+		parts[i].uuid = fmt.Sprintf("%08x-%02x", le32(mbr[:], 440), p.number)
 	}
 	return "mbr", parts, nil
 }
@@ -84,10 +91,19 @@ func readGPT(r fs.View, size, sector int64, add func(off, n int64, kind fs.Regio
 	for number := 1; len(entries) > 0; entries, number = entries[each:], number+1 {
 		first, last := le64(entries, 32), le64(entries, 40)
 		if [16]byte(entries[:16]) != ([16]byte{}) && first > 0 && first <= last {
-			parts = appendPartition(parts, partition{number: number, kind: gptType(entries), badChecksum: badChecksum}, first, last-first+1, sector, size)
+			p := partition{number: number, kind: gptType(entries), uuid: strings.ToLower(gptType(entries[16:])), name: gptName(entries), badChecksum: badChecksum}
+			parts = appendPartition(parts, p, first, last-first+1, sector, size)
 		}
 	}
 	return parts, nil
+}
+
+func gptName(entry []byte) string {
+	var units []uint16
+	for b := entry[56:128]; len(b) > 0 && b[0]|b[1] != 0; b = b[2:] {
+		units = append(units, binary.LittleEndian.Uint16(b))
+	}
+	return string(utf16.Decode(units))
 }
 
 // readMBR reads the four primary partitions and the chain of logical ones.

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/machine/attach"
 	"github.com/weirstor/weir/appliance/transfer/filetree"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
@@ -92,7 +93,7 @@ func (g *getFlags) run(c *cobra.Command, d *client.Client, args []string) error 
 	if err = errors.Join(err, archive.Close()); err != nil {
 		return g.incomplete(out, err)
 	}
-	return g.report(c, out, result)
+	return g.report(c, args[0], out, result)
 }
 
 // defaultOut derives a name in the current directory from the command line, and never from the guest's data.
@@ -143,14 +144,14 @@ func (g *getFlags) incomplete(out string, err error) error {
 }
 
 // report prints the result, and returns an error if files are missing.
-func (g *getFlags) report(c *cobra.Command, out string, result filetree.Result) (err error) {
+func (g *getFlags) report(c *cobra.Command, point, out string, result filetree.Result) (err error) {
 	if g.remote.JSON && out != "-" {
 		err = output.Print(c, true, restored{api.EscapePath(out), result.Files, result.Bytes, result.Skipped, result.Warnings}, nil)
 	} else {
 		err = output.Text(c.ErrOrStderr(), func(p *output.Printer) { showRestored(p, out, result) })
 	}
 	if err == nil && len(result.Skipped) > 0 {
-		err = api.Advise(fmt.Errorf("some files were skipped; %d were restored", result.Files), "mount a clone of the point to get the rest")
+		err = api.Advise(fmt.Errorf("some files were skipped; %d were restored", result.Files), "%s", attach.MountClone(point))
 	}
 	return err
 }
