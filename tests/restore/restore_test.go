@@ -113,13 +113,18 @@ func TestOnlyItsGatewayRestoresAMachine(t *testing.T) {
 	s.want("web", later)
 }
 
-// sendServer makes content the newest point of the server db, which has the disk sda.
-func (s *site) sendServer(content []byte) (end uint64) {
-	ctx, gateway := s.t.Context(), remote.Target{Client: s.gateway.Client}
-	round, err := gateway.BeginRound(ctx, "db", api.RoundBegin{Identity: "db", Disks: []api.SourceDisk{{Name: "sda", Size: int64(len(content)), BlockSize: 512}}})
+// sendServer makes the contents the newest point of the server db, which has the disks sda, sdb and so on.
+func (s *site) sendServer(contents ...[]byte) (end uint64) {
+	ctx, gateway, begin := s.t.Context(), remote.Target{Client: s.gateway.Client}, api.RoundBegin{Identity: "db"}
+	for i, content := range contents {
+		begin.Disks = append(begin.Disks, api.SourceDisk{Name: fmt.Sprintf("sd%c", 'a'+i), Size: int64(len(content)), BlockSize: 512})
+	}
+	round, err := gateway.BeginRound(ctx, "db", begin)
 	s.must(err)
-	for off := 0; off < len(content); off += 1 << 20 {
-		s.must(gateway.WriteRound(ctx, api.RoundDiskName{Machine: "db", Round: round.ID, Disk: "sda"}, content[off:][:1<<20], int64(off)))
+	for i, content := range contents {
+		for off := 0; off < len(content); off += 1 << 20 {
+			s.must(gateway.WriteRound(ctx, api.RoundDiskName{Machine: "db", Round: round.ID, Disk: begin.Disks[i].Name}, content[off:][:1<<20], int64(off)))
+		}
 	}
 	sealed, err := gateway.SealRound(ctx, "db", round.ID, api.RoundSeal{})
 	s.must(err)

@@ -10,18 +10,20 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// boot gives the server the disks vda, vdb and so on, which have no serial numbers. Each argument is SLOT or SLOT:GUID.
+// boot gives the server the disks vda, vdb and so on. Each argument is SLOT, SLOT:GUID or SLOT:GUID:SERIAL.
 func (s fakeServer) boot(id string, disks ...string) {
 	s.must(os.RemoveAll(s.Path("/sys")))
 	s.put("/proc", "self/mountinfo", "", "sys/kernel/random/boot_id", id)
 	for i, d := range disks {
 		slot, guid, _ := strings.Cut(d, ":")
+		guid, serial, _ := strings.Cut(guid, ":")
 		name := "vd" + string(rune('a'+i))
-		s.disk(fmt.Sprintf("pci0000:00/0000:00:0%s.0/virtio%d/block/%s", slot, i, name), fmt.Sprint("254:", i))
-		content := make([]byte, signatureBytes)
+		s.disk(fmt.Sprintf("pci0000:00/0000:00:0%s.0/virtio%d/block/%s", slot, i, name), fmt.Sprint("254:", i), "serial", serial)
+		content := make([]byte, layout.ContentIDBytes)
 		copy(content[512:], "EFI PART")
 		copy(content[512+56:], guid)
 		s.must(os.WriteFile(s.Path("/dev", name), content, 0o600))
@@ -67,6 +69,32 @@ func TestDiskWithoutSerialNumberIsFollowed(t *testing.T) {
 			if got := s.protectedDevice(); got != c.want {
 				t.Errorf("%s, settings of 0.3.0 %t: the agent copies %q, want %q", c.name, old, got, c.want)
 			}
+		}
+	}
+}
+
+func TestReplacementDiskIsRecognized(t *testing.T) {
+	for _, c := range []struct{ name, before, after, want string }{
+		{"restored to a new disk", "1:A:old 2:B:other", "2:B:other 3:A:new", "vdb"},
+		{"the new disk has no serial number", "1:A:old", "3:A", "vda"},
+		{"the old disk had none", "1:A", "3:A:new", "vda"},
+		{"the old disk is still there", "1:A:old", "3:A:new 1:A:old", "vdb"},
+		{"other content", "1:A:old", "1:B:new", ""},
+		{"no signatures", "1::old", "1::new", ""},
+		{"an outdated clone that was left out", "1:A:old 2:A:clone", "2:A:clone", ""},
+		{"two copies", "1:A:old", "1:A:new 2:A:newer", ""},
+	} {
+		s := newFakeServer(t)
+		s.boot("first", strings.Fields(c.before)...)
+		chosen, err := s.inventory().choose(s.Host, []string{"vda"}, selection{})
+		s.must(err)
+		s.must(installation{selection: chosen}.save(s.Host))
+		s.boot("second", strings.Fields(c.after)...)
+		if got := s.protectedDevice(); got != c.want {
+			t.Errorf("%s: the agent copies %q, want %q", c.name, got, c.want)
+		}
+		if again, err := s.inventory().choose(s.Host, nil, chosen); c.want != "" && (err != nil || again.Disks[0].Name != "vda") {
+			t.Errorf("%s: the disk does not keep its volume: %+v, %v", c.name, again.Disks, err)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (s *source) inspect() (inventory, []host.Disk, error) {
 	return inv, disks, err
 }
 
-// followDisks finds the disks that have no ID, and stores how to recognize them after the next reboot.
+// followDisks finds the disks that have no ID or were replaced, and stores how to recognize them after the next reboot.
 func (s *source) followDisks() error {
 	inv, err := inspect(s.host)
 	if err != nil {

@@ -28,6 +28,9 @@ func (r *command) rescue(c *cobra.Command, d *client.Client, in calls.RestoreMac
 	for _, disk := range disks {
 		defer disk.Close()
 	}
+	if err == nil {
+		err = identifyDevices(ctx, d, point.GroupID, label, disks, &plan)
+	}
 	if err == nil && len(plan.Lost) > 0 && !r.request.Salvage {
 		err = api.Advise(fmt.Errorf("%w: the point has no good copy of %s; nothing was changed", api.ErrDiffers, plan.Lost.Text()),
 			"choose another point, or accept zeroes in these places with --salvage")
