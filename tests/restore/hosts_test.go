@@ -45,10 +45,12 @@ func (s *site) awaitMachine(text string) {
 // moveTo makes the other methods use the peer, once the cluster has noticed the loss of the first host.
 func (s *site) moveTo(p peer) {
 	s.gateway, s.Libvirt = p.gateway, p.Daemon
-	testenv.Eventually(s.t, "the dry run passes on the other host", func() error {
-		_, err := s.try(s.gateway, "restore", "web", "--at", "good", "--dry-run")
-		return err
+	var err error
+	testenv.Until(s.t, "the first gateway is known to be down", func() bool {
+		_, err = s.try(s.gateway, "restore", "web", "--at", "good", "--dry-run")
+		return err == nil || !strings.Contains(err.Error(), "still protects")
 	})
+	s.must(err)
 	if list := s.weir("group", "list"); strings.Contains(list, "web") {
 		s.t.Fatalf("the dry run has taken the machine over:\n%s", list)
 	}
@@ -113,9 +115,13 @@ func TestOtherHostsGuardAHalfRestoredVM(t *testing.T) {
 	}
 	p.Virsh(t, "destroy", "web")
 
+	lost := s.gateway.Spec
 	s.moveTo(p)
 	advice := regexp.MustCompile(`weir restore .*`).FindString(s.at(s.node, "machine", "show", "web"))
 	s.follow(advice + " --start --yes")
 	s.checkContinued("good")
 	testenv.Until(t, "the autostart flag is back", autostarts)
+
+	s.start(lost)
+	s.awaitEnd() // its record must not outlive the takeover
 }

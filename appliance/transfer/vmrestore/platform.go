@@ -199,6 +199,10 @@ func (j *job) readPart(ctx context.Context, name string, near localBytes) ([]byt
 	}
 	content := make([]byte, v.GetSize())
 	err = source.ReadAt(ctx, content, 0)
+	if j.preview && j.target.Returned && errors.Is(err, rpc.ErrDenied) { // a peer may not read content yet
+		j.note("volume %s is checked and restored after this gateway has taken the machine over", name)
+		return nil, nil
+	}
 	if errors.Is(err, rpc.ErrDamaged) || poison.Check(ident.VolumeID{UUID: ident.UUID(v.GetVolume())}, content, 0) != nil {
 		j.platform.lost = j.platform.lost.Append(name, api.Range{Len: v.GetSize()})
 		j.note("volume %s is damaged in the recovery point; with --salvage, that part of the VM stays as it is", name)

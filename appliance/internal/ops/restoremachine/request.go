@@ -59,6 +59,9 @@ func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRest
 		q.result.Written, err = q.estimate(ctx)
 	case q.plan.Running && !in.Stop:
 		err = api.Advise(fmt.Errorf("%w: VM %s is running, and was not changed", api.ErrConflict, q.plan.Domain), "shut it down, or add --stop")
+	case q.plan.Confirmation != "" && q.plan.Confirmation != in.Confirm: // before a takeover
+		err = api.At("confirm", api.Advise(fmt.Errorf("%w: the cluster's definition of VM %s was not confirmed", api.ErrConflict, q.plan.Domain),
+			"check the notes of a dry run, and send its confirmation"))
 	default:
 		err = s.carryOut(ctx, q, report)
 	}
@@ -73,6 +76,9 @@ func (s *Service) plan(ctx context.Context, q *request) (err error) {
 	}
 	if err == nil {
 		q.plan, err = vmrestore.Inspect(ctx, r.Target, m.point)
+	}
+	if err == nil && q.Start {
+		err = q.plan.StartError
 	}
 	if err == nil && q.plan.Missing && len(q.Only) > 0 {
 		err = api.Advise(fmt.Errorf("%w: VM %s must be created, so it needs all of its disks", api.ErrInvalid, q.plan.Domain),

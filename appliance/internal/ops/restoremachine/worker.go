@@ -58,11 +58,14 @@ func (s *Service) work(ctx context.Context, uuid string) {
 	}
 }
 
-// removeWhenUnguarded ends a failed restore once an operator has deleted the VM, or a failback has written it.
+// removeWhenUnguarded ends a failed restore once an operator has deleted the VM, or a failback has written it. It also ends it
+// when another gateway has taken the machine, because the record would overwrite newer data if the machine came back.
 func (s *Service) removeWhenUnguarded(ctx context.Context, r record) {
 	const poll = 2 * time.Second
 	for backoff.Sleep(ctx, poll) == nil {
-		if guarded, err := vmrestore.Guarded(ctx, r.Target); err == nil && !guarded {
+		seen, _, _ := s.groups.Cluster.LatestOf(r.Point.Group)
+		taken := r.inPlace() && seen != nil && seen.GetGatewayName() != s.proc.CertName
+		if guarded, err := vmrestore.Guarded(ctx, r.Target); taken || err == nil && !guarded {
 			s.remove(r.Target.UUID)
 			return
 		}
