@@ -260,7 +260,10 @@ func (g *Gateway) catchUp(ctx context.Context, p Permit, report func(api.Progres
 	rechecked := g.swapRechecked(p.Group, "") == p.Failback
 	err := g.Images.Preflight(ctx, p)
 	if err == nil && !rechecked {
-		err = g.Images.Recheck(ctx, p, report)
+		began := time.Now()
+		if err = g.Images.Recheck(ctx, p, report); err == nil && time.Since(began) > time.Minute {
+			err = g.Images.Preflight(ctx, p)
+		}
 	}
 	if err == nil {
 		err = g.converge(ctx, p, report)

@@ -1,6 +1,8 @@
 package failback
 
 import (
+	"cmp"
+
 	"github.com/weirstor/weir/admin/api"
 )
 
@@ -67,6 +69,14 @@ func (p Permit) Open() bool { return p.Failback != "" && p.Phase != ended }
 
 // Writes reports whether p lets the gateway write images at home, now or later.
 func (p Permit) Writes() bool { return p.Role == AtHome && (p.Phase == granted || p.Phase == saved) }
+
+// Scope returns the scope of the failback. For a permit of release 0.4.0, that is always its machine.
+func (p Permit) Scope() api.FailbackScope {
+	if p.Plan != "" {
+		return api.FailbackScope{Plan: p.Plan}
+	}
+	return api.FailbackScope{Machine: cmp.Or(p.Name, p.Machine)}
+}
 
 // In reports whether p belongs to a machine or a plan.
 func (p Permit) In(scope api.FailbackScope) bool {

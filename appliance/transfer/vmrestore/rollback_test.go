@@ -18,7 +18,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-//weir:extra
+//weir:full-only
 func TestRollback(t *testing.T) {
 	runCases(t, map[string]func(*rig){"undo": undoChanges, "release": releaseHalfWritten})
 }

@@ -51,9 +51,36 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		if len(in.To) > 0 && err == nil { // the command at the replacement host may follow at once
 			err = nodeTasks{s.c}.grant(ctx, m.GroupID, m.Home, true)
 		}
+		if err == nil {
+			err = s.forgetFormerHosts(ctx, m)
+		}
 	}
 	run.Notes = notes
 	return run, err
+}
+
+// forgetFormerHosts ends the sightings of a machine at gateways outside the site of its home. Those of a lost host would hold up the
+// failback forever, and a gateway that is online reports its VM again.
+func (s *Manager) forgetFormerHosts(ctx context.Context, m api.FailbackMachine) error {
+	id, err := groupID(m.GroupID)
+	if err != nil {
+		return err
+	}
+	st, err := s.c.Cluster.Refresh(ctx)
+	if err != nil {
+		return err
+	}
+	site := hostOf(st, rights.Gateway, m.Home).GetSite()
+	_, err = s.c.Cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
+		for _, seen := range record.GetSightings() {
+			inSite := seen.Gateway == m.Home || site != "" && hostOf(st, rights.Gateway, seen.Gateway).GetSite() == site
+			if !inSite && (seen.State == rpc.SightingRunning || seen.State == rpc.SightingPaused) {
+				seen.State = rpc.SightingOff
+			}
+		}
+		return nil
+	})
+	return err
 }
 
 func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, scope api.FailbackScope) ([]api.RunMachine, error) {

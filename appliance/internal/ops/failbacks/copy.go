@@ -213,7 +213,7 @@ func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointIn
 	defer stop()
 	result, err := vmrestore.Sync(ctx, r.limit(s.targetOf(p)), content, opt)
 	if err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+		return cmp.Or(context.Cause(ctx), s.checkSaved(ctx, p, content, r.Stamp), err)
 	}
 	r.Synced, r.Time, r.Sighted = result, describe.Time(info.GetTime()), sighted
 	if err := opt.Journal.Commit(); err != nil {
@@ -221,6 +221,19 @@ func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointIn
 	}
 	superseded.Delete()
 	return nil
+}
+
+// checkSaved returns an error if the images are known to have writes that Save has not seen. No retry can get past that.
+func (s *images) checkSaved(ctx context.Context, p failback.Permit, content vmrestore.Point, stamp string) error {
+	if guarded, err := vmrestore.Guarded(ctx, s.targetOf(p)); err != nil || guarded {
+		return nil
+	}
+	if plan, _ := vmrestore.Inspect(ctx, s.targetOf(p), content); plan.Stamp == "" || plan.Stamp == stamp || plan.Running || plan.Missing {
+		return nil
+	}
+	command := p.Scope().Command()
+	return api.Advise(fmt.Errorf("%w: the disks of machine %s may have changed since its unsent writes were saved, so they are not overwritten", api.ErrConflict, p.Machine),
+		"%s", api.Step("to save them again, cancel the failback and start another one at the node", command+" --cancel", command))
 }
 
 // whileAlone returns a context that ends when the VM is seen on another host.

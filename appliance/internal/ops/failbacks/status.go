@@ -27,10 +27,7 @@ func (s *Manager) fromPermits() (runs []api.FailbackRun) {
 		}
 		r, over := s.agent.Find(same)
 		if r.ID == "" {
-			r = api.FailbackRun{ID: p.Failback, FailbackScope: api.FailbackScope{Plan: p.Plan}, Stage: api.StageWaiting, Machines: []api.FailbackMachine{}}
-			if p.Plan == "" {
-				r.Machine = p.Machine
-			}
+			r = api.FailbackRun{ID: p.Failback, FailbackScope: p.Scope(), Stage: api.StageWaiting, Machines: []api.FailbackMachine{}}
 		}
 		if r.Action = reclaimAdvice(r.FailbackScope); !over {
 			runs = append(runs, r)
