@@ -85,8 +85,9 @@ func TestRestoreOnAnotherHost(t *testing.T) {
 	s.weir("restore", "web", "--at", "good", "--dir", virttest.Dir(t), "--start", "--yes")
 	s.checkContinued("good")
 
-	// That host is installed again, and keeps its VM.
+	// That host is installed again, and keeps its VM with one of the disks.
 	p.Virsh(t, "destroy", "web")
+	s.must(os.Remove(strings.Fields(p.Virsh(t, "domblklist", "web"))[1]))
 	s.must(s.gateway.Stop())
 	s.must(os.RemoveAll(s.gateway.Data))
 	s.gateway = s.start(s.gateway.Spec)
@@ -94,6 +95,8 @@ func TestRestoreOnAnotherHost(t *testing.T) {
 	s.want("web", s.snapshots["later"])
 	s.undo(restored)
 	s.want("web", s.snapshots["good"])
+	s.awaitEnd()
+	s.weir("verify", "web-hda")
 }
 
 //weir:extra
@@ -122,6 +125,6 @@ func TestOtherHostsGuardAHalfRestoredVM(t *testing.T) {
 	s.checkContinued("good")
 	testenv.Until(t, "the autostart flag is back", autostarts)
 
-	s.start(lost)
+	s.gateway = s.start(lost)
 	s.awaitEnd() // its record must not outlive the takeover
 }

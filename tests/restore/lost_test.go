@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"bytes"
+	"encoding/base64"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,6 +42,34 @@ func TestRestoreAfterACrashThatLostADisk(t *testing.T) {
 	s.undo(restored)
 	s.want("web", disks{later[0], unsent})
 	s.awaitPins(0)
+}
+
+//weir:full-only
+func TestUndoOfAnEncryptedDisk(t *testing.T) {
+	const uuid, secret = "00000000-0000-4000-8000-000000000001", "--object=secret,id=s,data=word"
+	s, good, unsent := startSite(t), disks{random(1, diskBytes), random(2, diskBytes)}, random(3, diskBytes)
+	s.protect(good)
+	image, temporary := s.Images[1], filepath.Join(s.dir, "temporary")
+	file := func(content []byte) string {
+		s.must(os.WriteFile(temporary, content, 0o600))
+		return temporary
+	}
+	want := func(content []byte) {
+		t.Helper()
+		s.Tool("qemu-img", "convert", "--force-share", secret, "--image-opts", "driver=luks,key-secret=s,file.filename="+image, temporary)
+		if !bytes.Equal(s.read(temporary), content) {
+			t.Fatal("the encrypted disk has the wrong content")
+		}
+	}
+	s.Libvirt.Virsh(t, "secret-define", file([]byte("<secret private='yes'><uuid>"+uuid+"</uuid></secret>")))
+	s.Libvirt.Virsh(t, "secret-set-value", uuid, "--file", file(base64.StdEncoding.AppendEncode(nil, []byte("word"))))
+	s.Tool("qemu-img", "convert", secret, "-f", "raw", "-O", "luks", "-o", "key-secret=s,iter-time=10", file(unsent), image)
+	source := "<source file='" + image + "'/>"
+	s.Libvirt.Define(t, strings.Replace(s.Libvirt.Virsh(t, "dumpxml", "web"), source, source+"<encryption format='luks'><secret type='passphrase' uuid='"+uuid+"'/></encryption>", 1))
+	restored := s.weir("restore", "web", "--at", "good", "--yes")
+	want(good[1])
+	s.undo(restored)
+	want(unsent)
 }
 
 func (s *site) awaitPins(want int) {

@@ -218,7 +218,7 @@ func (s *site) await(state string, reached func(api.Protection) bool) {
 }
 
 func (s *site) records() []string {
-	names, _ := filepath.Glob(filepath.Join(s.dir, "gw", "restores", "*.json*"))
+	names, _ := filepath.Glob(filepath.Join(s.gateway.Data, "restores", "*.json*"))
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(name, ".backup"), ".json") })
 }
 

@@ -69,6 +69,9 @@ func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) error 
 		defer g.ExpectRestored(earlier.Number)()
 	}
 	s.pause(ctx, r, 0)
+	if err := s.finishFirstCopy(ctx, g); err != nil {
+		return err
+	}
 	saved, err := g.MakePoint(ctx, r.Undo, func(ctx context.Context, name string) (ident.Seq, error) {
 		release, err := g.Protector().HoldNewRound(ctx)
 		if err != nil {
@@ -82,4 +85,21 @@ func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) error 
 		return end, err
 	})
 	return cmp.Or(err, awaitCounted(ctx, g, ident.Seq(saved.Point.End)))
+}
+
+// finishFirstCopy commits the first round after an adoption, before which the group refuses snapshots.
+func (s *Service) finishFirstCopy(ctx context.Context, g *group.Group) error {
+	if !g.Protector().InFirstCopy() {
+		return nil
+	}
+	release, err := g.Protector().HoldNewRound(ctx)
+	if err != nil {
+		return err
+	}
+	release()
+	p, err := s.protections.Protection(g.Name)
+	if err != nil || p.Last == nil {
+		return err
+	}
+	return awaitCounted(ctx, g, ident.Seq(p.Last.End))
 }
