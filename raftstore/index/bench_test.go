@@ -49,7 +49,7 @@ func benchIndex(b *testing.B, dir string, g ident.GroupID, points int) {
 		}
 	}
 	// Simulate a steady state, with nothing to replay or compact.
-	if err := db.db.Compact(b.Context(), []byte{0}, []byte{255}, false); err != nil {
+	if err := db.db.(pebbleDB).Compact(b.Context(), []byte{0}, []byte{255}, false); err != nil {
 		b.Fatal(err)
 	}
 	if err := db.Close(); err != nil {

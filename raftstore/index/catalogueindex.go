@@ -25,10 +25,10 @@ type CatalogueIndex struct {
 	room    *diskspace.FS // wraps fs for the database; stops all writes once the disk is full
 	dir     string
 	reserve int64
-	db      *pebble.DB
-	batch   *pebble.Batch
+	db      database
+	batch   writeBatch
 	volumes map[ident.VolumeID]uint32
-	it      *pebble.Iterator // nil while entries are being added
+	it      iterator // nil while entries are being added
 }
 
 // bookKeyBytes is the size of a key: volume (4), slot (8), complement of the object's number (4), frame offset (4), mask of
@@ -52,8 +52,9 @@ func OpenCatalogueIndex(fs vfs.FS, dir string, reserve int64, log *slog.Logger) 
 	damaged := func(i pebble.DataCorruptionInfo) {
 		log.Debug("the temporary index of bucket objects is damaged", "file", i.Path, "err", i.Details)
 	}
-	b.db, err = pebble.Open(dir, &pebble.Options{FS: b.room, DisableWAL: true, MemTableSize: 8 << 20, FormatMajorVersion: pebbleFormat,
+	db, err := pebble.Open(dir, &pebble.Options{FS: b.room, DisableWAL: true, MemTableSize: 8 << 20, FormatMajorVersion: pebbleFormat,
 		Logger: quietLogger{log}, EventListener: &pebble.EventListener{DataCorruption: damaged}})
+	b.db = pebbleDB{db}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("temporary index of bucket objects: %w", err), b.lost(), fs.RemoveAll(dir))
 	}
@@ -152,7 +153,7 @@ func (b *CatalogueIndex) find(v ident.VolumeID, slot uint64, want *[SlotBlocks]l
 		if err := b.flush(); err != nil {
 			return out, err
 		}
-		if b.it, err = b.db.NewIter(nil); err != nil {
+		if b.it, err = b.db.NewIter(nil, nil); err != nil {
 			return out, fmt.Errorf("temporary index of bucket objects: %w", err)
 		}
 	}

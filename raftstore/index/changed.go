@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // changedPartMax is the maximum number of slots in one part of a list of changed slots.
@@ -41,7 +40,7 @@ func decodeChanged(b []byte, f func(slot uint64)) error {
 }
 
 // putChanged sorts slots, writes them as parts numbered from part on, and returns the next part number.
-func putChanged(b *pebble.Batch, volume uint32, number uint64, part uint32, slots []uint64) (uint32, error) {
+func putChanged(b writeBatch, volume uint32, number uint64, part uint32, slots []uint64) (uint32, error) {
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
 	for len(slots) > 0 {
@@ -68,8 +67,8 @@ func (d *DB) Changed(volume uint32, from, to uint64) (*roaring64.Bitmap, error) 
 
 // newLists returns an iterator over the lists of changed slots. The caller must narrow its bounds first, or it would
 // scan the tombstones of all removed lists.
-func (d *DB) newLists() (*pebble.Iterator, error) {
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyChanged}, UpperBound: []byte{keyChanged + 1}})
+func (d *DB) newLists() (iterator, error) {
+	it, err := d.db.NewIter([]byte{keyChanged}, []byte{keyChanged + 1})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -77,7 +76,7 @@ func (d *DB) newLists() (*pebble.Iterator, error) {
 }
 
 // changed implements Changed with an iterator from newLists.
-func changed(it *pebble.Iterator, volume uint32, from, to uint64) (*roaring64.Bitmap, error) {
+func changed(it iterator, volume uint32, from, to uint64) (*roaring64.Bitmap, error) {
 	set := roaring64.New()
 	it.SetBounds(changedKey(volume, from+1, 0), changedKey(volume, to+1, 0))
 	for ok := it.First(); ok; ok = it.Next() {

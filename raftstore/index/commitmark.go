@@ -77,7 +77,7 @@ func (d *DB) Checkpoint() error {
 }
 
 // add adds the next serial number to the batch that stores a point of the group, and returns it.
-func (m *commitMark) add(b *pebble.Batch, g ident.GroupID) (serial uint64, err error) {
+func (m *commitMark) add(b writeBatch, g ident.GroupID) (serial uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last++

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/weirstor/weir/intercept/durable"
@@ -50,7 +48,6 @@ type DB struct {
 	Digests *Digests
 
 	*kv
-	cache  *pebble.Cache
 	logger *slog.Logger
 	mark   commitMark
 
@@ -83,14 +80,8 @@ func Open(dir string, opt Options) (*DB, error) {
 	if err := d.openFS(dir, opt); err != nil {
 		return nil, err
 	}
-	d.cache = pebble.NewCache(opt.CacheBytes)
-	err := d.flushOldLog(dir, opt)
-	var db *pebble.DB
-	if err == nil {
-		db, err = pebble.Open(dir, d.options(opt))
-	}
+	db, err := openPebble(dir, d.fs, opt)
 	if err != nil {
-		d.cache.Unref()
 		return nil, errors.Join(fmt.Errorf("open snapshot index: %w", err), d.lost())
 	}
 	d.db = db
@@ -107,68 +98,6 @@ func inPlace(name string) bool {
 	return strings.HasSuffix(name, ".log") || strings.HasPrefix(name, "MANIFEST-")
 }
 
-// flushOldLog flushes Pebble's write-ahead log to tables, using small memtables. A log written by a build from before
-// December 2026 has a range deletion for each forgotten point. Replaying those into one full-size memtable takes
-// minutes and gigabytes of memory.
-func (d *DB) flushOldLog(dir string, opt Options) error {
-	o := d.options(opt)
-	o.MemTableSize = logFlushBytes
-	db, err := pebble.Open(dir, o)
-	if err != nil {
-		return err
-	}
-	return db.Close()
-}
-
-// logFlushBytes is the size of the memtables in flushOldLog.
-const logFlushBytes = 64 << 10
-
-// memTableBytes is the default size of a memtable.
-const memTableBytes = 16 << 20
-
-// pebbleFormat is the format in which every release stores its Pebble databases. Pebble upgrades a database to the format that it is
-// opened with, and older builds cannot open it then. With pebble.FormatNewest, updating the dependency would do that unnoticed.
-const pebbleFormat = pebble.FormatValueSeparation
-
-func (d *DB) options(opt Options) *pebble.Options {
-	o := &pebble.Options{
-		FS:                          d.fs,
-		Cache:                       d.cache,
-		Comparer:                    comparer,
-		Merger:                      usageMerger,
-		MemTableSize:                uint64(cmp.Or(opt.MemTableBytes, memTableBytes)),
-		MemTableStopWritesThreshold: 4,
-		FormatMajorVersion:          pebbleFormat,
-		Logger:                      quietLogger{opt.Logger},
-		EventListener:               &pebble.EventListener{DataCorruption: d.damaged},
-	}
-	for i := range o.Levels {
-		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-	}
-	return o
-}
-
-// damaged logs a missing or corrupt database file. The read that hit it returns an error.
-func (d *DB) damaged(info pebble.DataCorruptionInfo) {
-	if !d.fs.Frozen() {
-		d.logger.Error("snapshot index: a file is damaged", "file", info.Path, "err", info.Details)
-	}
-}
-
-// quietLogger forwards Pebble's errors and drops its informational messages.
-type quietLogger struct{ l *slog.Logger }
-
-func (quietLogger) Infof(string, ...any) {}
-func (q quietLogger) Errorf(f string, args ...any) {
-	q.l.Error("snapshot index: " + fmt.Sprintf(f, args...))
-}
-func (q quietLogger) Fatalf(f string, args ...any) {
-	// Pebble cannot write its log, so its state is unknown. The node stops here and recovers on restart. A full disk
-	// does not lead here.
-	q.l.Error("snapshot index: " + fmt.Sprintf(f, args...))
-	panic("snapshot index: " + fmt.Sprintf(f, args...))
-}
-
 // Sync makes everything that was committed before durable.
 func (d *DB) Sync() error {
 	if err := d.db.LogData(nil, pebble.Sync); err != nil {
@@ -181,9 +110,7 @@ func (d *DB) Sync() error {
 func (d *DB) Close() error {
 	d.StopWaiting()
 	d.mark.close()
-	err := d.db.Close()
-	d.cache.Unref()
-	if err != nil {
+	if err := d.db.Close(); err != nil {
 		return fmt.Errorf("close snapshot index: %w", err)
 	}
 	return nil

@@ -42,7 +42,7 @@ func digestsKey(volume uint32, slot, number uint64) []byte {
 }
 
 func (d *Digests) load() error {
-	it, err := d.kv.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyDigests}, UpperBound: []byte{keyDigests + 1}})
+	it, err := d.kv.db.NewIter([]byte{keyDigests}, []byte{keyDigests + 1})
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

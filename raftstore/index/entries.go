@@ -3,8 +3,6 @@ package index
 import (
 	"errors"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Written identifies the entry that one point wrote for one slot.
@@ -47,8 +45,7 @@ func (d *DB) Entries(f func(e Written, s *Slot) error) error {
 // Each calls f for the entries of a volume, starting at slot from and newest first within a slot, until f returns
 // false. s is valid only during the call.
 func (d *DB) Each(volume uint32, from uint64, f func(slot, number uint64, s *Slot) bool) error {
-	it, err := d.db.NewIter(&pebble.IterOptions{
-		LowerBound: appendSlotKey(nil, volume, from, ^uint64(0)), UpperBound: after(appendSlotKey(nil, volume, 0, 0)[:5])})
+	it, err := d.db.NewIter(appendSlotKey(nil, volume, from, ^uint64(0)), after(appendSlotKey(nil, volume, 0, 0)[:5]))
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

@@ -19,8 +19,8 @@ type entryRemover struct {
 	d     *DB
 	group ident.GroupID
 	r     *Reader
-	lists *pebble.Iterator // from newLists; sees the lists as they were when the removal started
-	batch *pebble.Batch
+	lists iterator // from newLists; sees the lists as they were when the removal started
+	batch writeBatch
 	usage usageDelta
 	count int
 	size  sizeDelta

@@ -76,7 +76,7 @@ func fullMemtable(tb testing.TB, db *DB) {
 	if err := db.db.Delete([]byte{keyObjectUsed}, pebble.NoSync); err != nil {
 		tb.Fatal(err)
 	}
-	if got := db.db.Metrics().MemTable.Size; got < memTableBytes {
+	if got := db.db.(pebbleDB).Metrics().MemTable.Size; got < memTableBytes {
 		tb.Fatalf("memtables take %d bytes", got)
 	}
 	if err := db.db.Flush(); err != nil {

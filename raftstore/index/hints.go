@@ -82,9 +82,9 @@ func (h Hints) Add(pack uint32, leaves []leaf.Leaf) error {
 }
 
 // sweep deletes the outdated ones among count hints of any domain. It starts at the key from, and wraps around once.
-func (h Hints) sweep(b *pebble.Batch, from []byte, count int) error {
+func (h Hints) sweep(b writeBatch, from []byte, count int) error {
 	for _, bounds := range [][2][]byte{{from, {keyHint + 1}}, {{keyHint}, from}} {
-		it, err := h.d.db.NewIter(&pebble.IterOptions{LowerBound: bounds[0], UpperBound: bounds[1]})
+		it, err := h.d.db.NewIter(bounds[0], bounds[1])
 		if err != nil {
 			return err
 		}

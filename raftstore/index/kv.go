@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/weirstor/weir/raftstore/diskspace"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
@@ -13,7 +11,7 @@ import (
 // kv is the Pebble database that all components of the index share, on a file system whose writes wait for free space.
 // It knows nothing about the key layout.
 type kv struct {
-	db *pebble.DB
+	db database
 	fs *diskspace.FS
 }
 
@@ -28,7 +26,7 @@ func (d *kv) get(key []byte) ([]byte, error) {
 
 // scan calls f, in order, with each key that starts with prefix and its value. Both are valid only during the call.
 func (d *kv) scan(prefix []byte, f func(k, v []byte) error) error {
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	it, err := d.db.NewIter(prefix, after(prefix))
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

@@ -18,7 +18,7 @@ type Entry struct {
 type Mover struct {
 	d       *DB
 	r       *Reader
-	batch   *pebble.Batch
+	batch   writeBatch
 	usage   usageDelta
 	entries []Entry
 }

@@ -31,7 +31,7 @@ func TestOverlappingRangeDeletions(t *testing.T) {
 
 	db := openDB(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 	defer func() { _ = db.Close() }()
-	if m := db.db.Metrics(); m.Levels[0].TablesFlushed != 0 {
+	if m := db.db.(pebbleDB).Metrics(); m.Levels[0].TablesFlushed != 0 {
 		t.Errorf("%d tables were written from a memtable of the full size", m.Levels[0].TablesFlushed)
 	}
 	r.db = db

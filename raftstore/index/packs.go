@@ -112,7 +112,7 @@ func (d usageDelta) removeBlock(no uint32) {
 }
 
 // write adds the changes to a batch.
-func (d usageDelta) write(b *pebble.Batch) error {
+func (d usageDelta) write(b writeBatch) error {
 	for no, u := range d {
 		if err := b.Merge(packKey(no), encodeUsage(u), nil); err != nil {
 			return fmt.Errorf("snapshot index: %w", err)

@@ -58,7 +58,7 @@ func (t *Points) anyPoint(g ident.GroupID, number uint64) (*Point, error) {
 
 // Newest returns the group's point with the highest number, or ErrNoPoint if there is none.
 func (t *Points) Newest(g ident.GroupID) (*Point, error) {
-	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: pointKey(g, 0), UpperBound: after(pointKey(g, 0)[:17])})
+	it, err := t.kv.db.NewIter(pointKey(g, 0), after(pointKey(g, 0)[:17]))
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -118,7 +118,7 @@ func (t *Points) Groups() ([]ident.GroupID, error) {
 
 // groupsOf finds the groups that have a key of the kind, one seek for each.
 func (t *Points) groupsOf(kind byte, seen map[ident.GroupID]bool) error {
-	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
+	it, err := t.kv.db.NewIter([]byte{kind}, []byte{kind + 1})
 	if err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

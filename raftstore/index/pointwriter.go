@@ -17,7 +17,7 @@ type PointWriter struct {
 	d      *DB
 	group  ident.GroupID
 	number uint64
-	batch  *pebble.Batch
+	batch  writeBatch
 	usage  usageDelta
 	size   sizeDelta
 	key    []byte // scratch

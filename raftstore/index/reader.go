@@ -2,20 +2,18 @@ package index
 
 import (
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Reader looks up slots in a snapshot of the index taken when the Reader was created. It is not safe for concurrent
 // use. Close it promptly, because it prevents Pebble from reclaiming the data that it can see.
 type Reader struct {
-	it  *pebble.Iterator
+	it  iterator
 	key []byte
 }
 
 // NewReader returns a Reader of what was committed before the call.
 func (d *DB) NewReader() (*Reader, error) {
-	it, err := d.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keySlot}, UpperBound: []byte{keySlot + 1}})
+	it, err := d.db.NewIter([]byte{keySlot}, []byte{keySlot + 1})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}

@@ -67,7 +67,7 @@ type rebuild struct {
 	d      *DB
 	states func(*Point) (map[ident.VolumeID]leaf.State, error)
 	out    Rebuilt
-	batch  *pebble.Batch
+	batch  writeBatch
 
 	records        map[ident.GroupID]map[uint64]*Point // by number; includes forgotten points
 	good           map[ident.GroupID]map[uint64]bool   // numbers of the points that are intact

@@ -8,7 +8,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -205,7 +204,7 @@ func replay(changes []change, branches []branch) *slotHistory {
 
 // frames iterates over the keyFrame entries of one volume.
 type frames struct {
-	it      *pebble.Iterator
+	it      iterator
 	started bool
 	now     change
 	ok      bool
@@ -213,7 +212,7 @@ type frames struct {
 
 func (r *rebuild) frames(volume uint32) (*frames, error) {
 	from := binary.BigEndian.AppendUint32([]byte{keyFrame}, volume)
-	it, err := r.d.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: after(from)})
+	it, err := r.d.db.NewIter(from, after(from))
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -46,7 +44,7 @@ func (t *Points) readRecords(g ident.GroupID) ([]record, error) {
 }
 
 func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
-	it, err := d.db.NewIter(nil) // one iterator for both key types gives a consistent view
+	it, err := d.db.NewIter(nil, nil) // one iterator for both key types gives a consistent view
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
@@ -64,7 +62,7 @@ func (r *records) readLocked(d *kv, g ident.GroupID) ([]record, error) {
 // listRecords lists a group's points by their identity keys, because a point record includes all volumes and can be a
 // hundred times larger. A point loses its identity key when Forget starts, so records are read only in the gaps between
 // the numbers found that way.
-func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error) {
+func listRecords(it iterator, g ident.GroupID) (all []record, err error) {
 	numbers, err := identityNumbers(it, g)
 	if err != nil {
 		return nil, err
@@ -82,7 +80,7 @@ func listRecords(it *pebble.Iterator, g ident.GroupID) (all []record, err error)
 }
 
 // identityNumbers returns the point numbers in a group's identity keys, in ascending order.
-func identityNumbers(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, err error) {
+func identityNumbers(it iterator, g ident.GroupID) (numbers []uint64, err error) {
 	prefix := identityKey(ident.Point{Group: g})[:17]
 	it.SetBounds(prefix, after(prefix))
 	for ok := it.First(); ok; ok = it.Next() {
@@ -100,7 +98,7 @@ func identityNumbers(it *pebble.Iterator, g ident.GroupID) (numbers []uint64, er
 }
 
 // appendRecords appends the records whose keys are in [from, to).
-func appendRecords(all []record, it *pebble.Iterator, from, to []byte) ([]record, error) {
+func appendRecords(all []record, it iterator, from, to []byte) ([]record, error) {
 	it.SetBounds(from, to)
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()

@@ -30,7 +30,7 @@ func TestNumbersLeaveRecordsUnread(t *testing.T) {
 	r.must(db.db.Flush())
 
 	blocks := func() int64 {
-		m := db.db.Metrics().BlockCache
+		m := db.db.(pebbleDB).Metrics().BlockCache
 		return m.Hits + m.Misses
 	}
 	before := blocks()

@@ -31,7 +31,7 @@ type Volumes struct {
 func volumeKey(number uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyVolume}, number) }
 
 // nameVolumes adds a keyVolume record to the batch for each of p's volume numbers that does not have one yet.
-func (t *Volumes) nameVolumes(b *pebble.Batch, p *Point) error {
+func (t *Volumes) nameVolumes(b writeBatch, p *Point) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, v := range p.Volumes {
@@ -185,7 +185,7 @@ func (t *Volumes) All(f func(g ident.GroupID, v Volume, entries bool)) error {
 
 // withEntries returns the volume numbers that have entries, using one seek for each.
 func (t *Volumes) withEntries() (map[uint32]bool, error) {
-	it, err := t.kv.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keySlot}, UpperBound: []byte{keySlot + 1}})
+	it, err := t.kv.db.NewIter([]byte{keySlot}, []byte{keySlot + 1})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot index: %w", err)
 	}
