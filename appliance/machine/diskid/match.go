@@ -62,7 +62,7 @@ func (r Record) Update(present []Disk, moved func(from, to string) bool) Record 
 			}
 		}
 		was, _ := r.ByID(next[i].ID)
-		next[i].Decrypted = was.Decrypted
+		next[i].CopiedAs, next[i].Decrypted = was.CopiedAs, was.Decrypted
 	}
 	for _, was := range r {
 		if !next.Has(was.ID) && len(next) < len(present)+detachedMax {

@@ -22,6 +22,8 @@ type Disk struct {
 	Name    string   `json:"name,omitempty"` // such as vda; empty once the disk is detached
 	Serial  string   `json:"serial,omitempty"`
 	Sources []string `json:"sources"` // the active image, followed by its backing images
+	// CopiedAs is the name under which rounds last copied the disk.
+	CopiedAs string `json:"copied_as,omitempty"`
 	// Decrypted marks the unencrypted copy of a disk that is encrypted at the machine's home.
 	Decrypted bool `json:"decrypted,omitempty"`
 }

@@ -51,7 +51,7 @@ func serverName(uuid, source string, access Access) string {
 // diskServerDomain boots only from an empty drive, in case somebody resumes it. Its description is the path of its socket. share-rw lets
 // the NBD server write beside the guest's device.
 const diskServerDomain = `<domain type='qemu' xmlns:q='http://libvirt.org/schemas/domain/qemu/1.0'>
-<name>%s</name><description>%s</description><memory unit='MiB'>16</memory><os><type>hvm</type></os>
+<description>%s</description><memory unit='MiB'>16</memory><os><type>hvm</type></os>
 <devices><controller type='usb' model='none'/><memballoon model='none'/>
 <disk type='file' device='cdrom'><target dev='sda' bus='sata'/><boot order='1'/></disk></devices>
 <q:commandline><q:arg value='-global'/><q:arg value='virtio-blk-device.share-rw=on'/></q:commandline></domain>`
@@ -67,12 +67,11 @@ func ServeDisk(ctx context.Context, c Config, s Storage, access Access, size int
 	if err != nil {
 		return nil, err
 	}
-	unique := fmt.Sprintf("%016x", rand.Uint64())
-	socket := filepath.Join(cmp.Or(c.Scratch, DefaultScratch), diskServerPrefix+unique+socketSuffix)
+	socket := filepath.Join(cmp.Or(c.Scratch, DefaultScratch), fmt.Sprintf("%s%016x%s", diskServerPrefix, rand.Uint64(), socketSuffix))
 	server := &DiskServer{Place: serverPlace(socket), vm: libvirtVM{config: c, conn: conn}}
 	// libvirt would complete an abandoned start, and QEMU would lock the disk for a moment after this function has returned.
 	err = conn.Do(context.WithoutCancel(ctx), func(l *libvirt.Libvirt) error {
-		domain, err := virt.ParseXML(fmt.Sprintf(diskServerDomain, serverName(c.UUID, s.Source, access)+unique, html.EscapeString(socket)))
+		domain, err := virt.ParseXML(fmt.Sprintf(diskServerDomain, html.EscapeString(socket)))
 		if err != nil {
 			return err
 		}
@@ -81,7 +80,7 @@ func ServeDisk(ctx context.Context, c Config, s Storage, access Access, size int
 			return err
 		}
 		domain.Find("devices").Add(disk)
-		server.vm.domain, err = l.DomainCreateXML(domain.String(), libvirt.DomainStartPaused|libvirt.DomainStartAutodestroy)
+		server.vm.domain, err = startServer(l, domain, serverName(c.UUID, s.Source, access))
 		return err
 	})
 	if err != nil {
@@ -93,6 +92,19 @@ func ServeDisk(ctx context.Context, c Config, s Storage, access Access, size int
 		return nil, fmt.Errorf("libvirt cannot open %s: %w", s.Place(), err)
 	}
 	return server, nil
+}
+
+// startServer starts a domain under the first free name with a prefix. Names are reused, because libvirt keeps a log file for each.
+func startServer(l *libvirt.Libvirt, domain *virt.Node, prefix string) (started libvirt.Domain, err error) {
+	const namesMax = 16
+	for n := range namesMax {
+		domain.Ensure("name").SetContent(fmt.Sprint(prefix, n))
+		started, err = l.DomainCreateXML(domain.String(), libvirt.DomainStartPaused|libvirt.DomainStartAutodestroy)
+		if !virt.HasCode(err, libvirt.ErrOperationFailed, libvirt.ErrDomExist) {
+			break
+		}
+	}
+	return started, err
 }
 
 // inheritSecurity gives a server's domain the user, the labels and the emulator of a VM, if that is defined.

@@ -85,6 +85,42 @@ func (ids identities) addTo(def *machinedef.Definition, machine string, inv inve
 	}
 }
 
+// excludedByRenaming reports whether a disk that rounds used to copy has taken a name that they leave out.
+func (c Config) excludedByRenaming(d diskid.Disk) bool {
+	return slices.Contains(c.Exclude, d.Name) && d.CopiedAs != "" && d.CopiedAs != d.Name
+}
+
+func (ids identities) warnings(c Config) (list []string) {
+	for _, d := range ids.record {
+		if c.excludedByRenaming(d) {
+			list = append(list, fmt.Sprintf("disk %s is no longer protected, because it was renamed to %s, which is excluded; "+
+				"rename it back, or stop the protection and protect the VM with the --exclude that you want", d.CopiedAs, d.Name))
+		}
+	}
+	return list
+}
+
+// forgetProtection removes the tags and ends the warnings. The IDs stay, because the recovery points outlive the protection.
+func (v *libvirtVM) forgetProtection(ctx context.Context, inv inventory) error {
+	domain, err := virt.ParseXML(inv.XML)
+	if record := diskid.Read(domain); slices.ContainsFunc(record, v.config.excludedByRenaming) {
+		for i := range record {
+			record[i].CopiedAs = ""
+		}
+		err = v.conn.Do(ctx, func(l *libvirt.Libvirt) error { return v.storeRecord(l, record, inv.Running) })
+	}
+	var devices []taggedDevice
+	if err == nil && inv.Running {
+		err = v.monitor(ctx, "query-blockstats", nil, &devices)
+	}
+	for _, d := range devices {
+		if err == nil && d.diskID() != "" && d.Stats.Reads == nil && d.Stats.Writes == nil { // QEMU can only remove all histograms of a device
+			err = ignoreRefusal(v.monitor(ctx, "block-latency-histogram-set", qmp.Args{"id": d.QDev}, nil))
+		}
+	}
+	return err
+}
+
 // RecordDisks stores the IDs of a libvirt domain's disks in its metadata, as each round does.
 func RecordDisks(ctx context.Context, c Config) error {
 	_, _, err := (&Source{config: c}).recordDisks(ctx)
@@ -131,6 +167,11 @@ func (v *libvirtVM) recordDisks(ctx context.Context, l *libvirt.Libvirt, known d
 		present[i].ID, arrived = d.diskID(), arrived && d.diskID() == ""
 	}
 	record = known.Update(present, func(from, to string) bool { return arrived || imageMoved(from, to) })
+	for i, d := range present {
+		if !slices.Contains(v.config.Exclude, d.Name) {
+			record[i].CopiedAs = d.Name
+		}
+	}
 	if changed = !reflect.DeepEqual(record, stored); changed {
 		err = v.storeRecord(l, record, running)
 	}
@@ -161,6 +202,8 @@ type taggedDevice struct {
 	blockDevice
 	Stats struct {
 		Histogram struct{ Boundaries []int64 } `json:"flush_latency_histogram"`
+		Reads     *struct{}                    `json:"rd_latency_histogram"`
+		Writes    *struct{}                    `json:"wr_latency_histogram"`
 	}
 }
 

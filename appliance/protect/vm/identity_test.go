@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -59,13 +60,28 @@ func TestDisksKeepTheirIDs(t *testing.T) {
 	attach("copy", "sdb")
 	unchanged("the return under another name")
 
+	r.source.config.Exclude = []string{"sdc"}
+	virsh("detach-disk", "sdb", "--persistent")
+	attach("copy", "sdc")
+	if r.ids(); !strings.Contains(fmt.Sprint(r.machine.Warnings), "disk sdb is no longer protected") {
+		t.Errorf("a disk has taken an excluded name, and the warnings are %q", r.machine.Warnings)
+	}
+	r.must(r.source.Remove(t.Context()))
+	if strings.Contains(virsh("qemu-monitor-command", "query-blockstats"), "histogram") {
+		t.Error("a tag has outlived the protection")
+	}
+	if r.ids(); len(r.machine.Warnings) > 0 {
+		t.Errorf("a new protection has the warnings %q", r.machine.Warnings)
+	}
+	r.source.config.Exclude = nil
+
 	r.Stop()
 	virsh("snapshot-create-as", "--disk-only", "--no-metadata")
 	unchanged("an external snapshot")
 
 	t.Log("a standby site defines a domain from the point")
 	m := hostconfig.Machine{Name: "standby", Definition: *r.result.Definition, Disks: map[string]hostconfig.Disk{
-		"web-hda": {Kind: hostconfig.File, Place: filepath.Join(dir, "first")}, "web-sdb": {Kind: hostconfig.NBD, Place: "nbd+unix:///b?socket=" + dir + "/nbd"}}}
+		"web-hda": {Kind: hostconfig.File, Place: filepath.Join(dir, "first")}, "web-sdc": {Kind: hostconfig.NBD, Place: "nbd+unix:///b?socket=" + dir + "/nbd"}}}
 	text, err := m.DomainXML()
 	r.must(err)
 	standby, err := virt.ParseXML(text)
@@ -89,6 +105,9 @@ func TestRoundReadsAnExposedDisk(t *testing.T) {
 	if got := r.copies["hda"]; len(got) != 1<<20 || got[0] != 7 {
 		t.Error("the copy is not the disk that the guest sees")
 	}
+	second, err := Expose(t.Context(), r.source.config) // its server needs another name
+	r.must(err)
+	second()
 	done()
 	r.fails("<slices>")
 }

@@ -142,7 +142,7 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	s.images.setDisks(inv.Disks)
 	var leftOut []string
 	s.parts, leftOut = s.readParts(ctx, inv)
-	m := protect.Machine{Identity: inv.Identity, Disks: append(inv.sourceDisks(), s.parts.disks()...), Warnings: slices.Concat(warnings, inv.Warnings, leftOut)}
+	m := protect.Machine{Identity: inv.Identity, Disks: append(inv.sourceDisks(), s.parts.disks()...), Warnings: slices.Concat(warnings, inv.Warnings, leftOut, s.identities.warnings(s.config))}
 	if !s.copied {
 		m.Allocated = inv.allocated()
 	}
@@ -225,7 +225,11 @@ func (s *Source) Remove(ctx context.Context) error {
 	}
 	var inv inventory
 	err := withHypervisor(ctx, s.config, func(ctx context.Context, h hypervisor) (err error) {
-		if inv, err = h.inspect(ctx); err != nil || !inv.Running {
+		inv, err = h.inspect(ctx)
+		if v, ok := h.(*libvirtVM); ok && err == nil {
+			err = v.forgetProtection(ctx, inv)
+		}
+		if err != nil || !inv.Running {
 			return err
 		}
 		return removeBitmaps(ctx, h, s.config.prefix())

@@ -69,7 +69,7 @@ func exchangedDisks(r *rig) {
 		r.edit(change...)
 		r.syncTo(r.commitAs(c, ids...), Options{})
 		r.release(c)
-		if r.definition() != before {
+		if r.identify(); r.definition() != before {
 			r.t.Fatalf("after the change %q, the definition is\n%s\nwant\n%s", change, r.definition(), before)
 		}
 	}

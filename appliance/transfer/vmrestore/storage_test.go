@@ -36,7 +36,7 @@ func TestEncryptedDisks(t *testing.T) {
 }
 
 func (r *rig) diskServers() []string {
-	return strings.Fields(r.Libvirt.Virsh(r.t, "list", "--transient", "--name"))
+	return strings.Fields(r.Libvirt.Virsh(r.t, "list", "--transient", "--uuid"))
 }
 
 // serveOverNBD replaces the VM's disk i with a network disk on the same image.
