@@ -49,9 +49,6 @@ func (j *job) guardUnstamped(ctx context.Context) (unguard func() error, _ error
 	}
 	original := j.domain.text
 	unguard = func() error {
-		for source := range j.session.writers {
-			j.session.drop(source)
-		}
 		return Release(context.WithoutCancel(ctx), j.target)
 	}
 	return unguard, j.target.withDomain(ctx, func(l *libvirt.Libvirt, before domain) error {

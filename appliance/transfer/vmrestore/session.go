@@ -110,6 +110,34 @@ func (j *job) openWriter(ctx context.Context, d *disk, size int64) error {
 	return nil
 }
 
+// openWriters opens the existing images before the guard is set, so that the VM stays usable if libvirt refuses one.
+func (j *job) openWriters(ctx context.Context, disks []*disk) error {
+	for _, d := range disks {
+		if j.Guarded || d.action == api.RestoreCreate {
+			continue
+		}
+		if stampOf(d.chain) != d.stamp {
+			return j.changedError()
+		}
+		if err := j.openWriter(ctx, d, 0); err != nil {
+			return err
+		}
+		if d.storage.Format != "raw" { // QEMU may have updated the header, and its lock keeps other writers away
+			d.stamp = stampOf(d.chain)
+		}
+	}
+	return nil
+}
+
+// unlockUnguarded closes the disks after a failure that leaves the VM free to start.
+func (j *job) unlockUnguarded() {
+	if !j.Guarded {
+		for source := range j.session.writers {
+			j.session.drop(source)
+		}
+	}
+}
+
 // close closes all images except for those of the session.
 func (j *job) close() {
 	for _, cleanup := range j.cleanups {

@@ -25,7 +25,8 @@ import (
 
 //weir:extra
 func TestKindsOfStorage(t *testing.T) {
-	runCases(t, map[string]func(*rig){"network": networkDisk, "damaged": damagedImage, "thin": thinImages, "lostStorage": lostStorage, "noSecret": noSecret})
+	runCases(t, map[string]func(*rig){"network": networkDisk, "damaged": damagedImage, "thin": thinImages, "lostStorage": lostStorage,
+		"noSecret": noSecret, "noSocket": noSocket})
 }
 
 // libvirt spends seconds on the key of each new image.
@@ -168,6 +169,14 @@ const (
 	secretUUID = "00000000-0000-4000-8000-000000000001"
 	encryption = "<encryption format='luks'><secret type='passphrase' uuid='" + secretUUID + "'/></encryption>"
 )
+
+func noSocket(r *rig) {
+	r.target.Scratch = filepath.Join(r.Scratch, "missing")
+	r.wantRefusal(twoDisks(1), Options{}, "libvirt cannot open")
+	if servers := r.diskServers(); len(servers) > 0 {
+		r.t.Errorf("the servers %v remain", servers)
+	}
+}
 
 func noSecret(r *rig) {
 	p := r.commit(disks{"hda": random(1, diskBytes), "hdd": random(2, diskBytes)})

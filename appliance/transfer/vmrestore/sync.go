@@ -97,10 +97,15 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if err == nil {
 		err = j.journal.preserve(ctx, j, j.disks, opt.Progress)
 	}
+	if err == nil {
+		err = j.openWriters(ctx, changing)
+	}
 	if err != nil {
+		j.unlockUnguarded()
 		return Result{}, cmp.Or(unguard(), err)
 	}
 	if err := j.guard(ctx); err != nil {
+		j.unlockUnguarded()
 		return Result{}, err
 	}
 	for _, d := range changing {

@@ -13,7 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/ranges"
 	"github.com/weirstor/weir/tests/testenv"
@@ -26,7 +29,7 @@ func TestRestoreIsSafe(t *testing.T) {
 //weir:full-only
 func TestRestoreOfChangedVMs(t *testing.T) {
 	runCases(t, map[string]func(*rig){"advance": advance, "layout": changedLayout, "missing": missingVM, "used": usedMeanwhile, "lost": lostBlocks,
-		"saved": savedDifferences, "space": fullFileSystem, "device": blockDevice, "pool": poolVolume})
+		"saved": savedDifferences, "device": blockDevice, "pool": poolVolume})
 }
 
 func inPlace(r *rig) {
@@ -199,11 +202,18 @@ func savedDifferences(r *rig) {
 	r.wantImage(saved[0].File, later["hda"])
 }
 
-func fullFileSystem(r *rig) {
-	testenv.NeedRoot(r.t, "to mount a small file system")
-	dir := r.t.TempDir()
-	r.Tool("mount", "-t", "tmpfs", "-o", "size=2500k", "tmpfs", dir)
-	defer r.Tool("umount", dir)
+//weir:full-only
+func TestRestoreToAFullFileSystem(t *testing.T) {
+	testenv.NeedRoot(t, "to mount a small file system")
+	dir := virttest.Dir(t)
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=2500k"); err != nil { // libvirt would not see a later mount
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	runCases(t, map[string]func(*rig){"space": func(r *rig) { fullFileSystem(r, dir) }})
+}
+
+func fullFileSystem(r *rig, dir string) {
 	image := filepath.Join(dir, "hdb")
 	r.edit(r.Images[1], image)
 	r.wantRefusal(content(1), Options{}, "the restore of VM space")

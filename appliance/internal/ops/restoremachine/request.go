@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // shutdownPatience is how long a guest may take to shut down.
@@ -28,6 +29,7 @@ type request struct {
 	record  record
 	plan    vmrestore.Plan
 	save    bool // record.Undo has yet to be taken
+	stopped bool // this request has shut the VM down
 	result  api.MachineRestored
 
 	adoptedFrom string // the gateway from which the request takes the machine over
@@ -211,11 +213,11 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 		return err
 	}
 	if err := s.prepare(ctx, q, report); err != nil {
-		return err
+		return q.offerStart(ctx, err)
 	}
 	written, err := s.write(ctx, q.machine, q.record, report)
 	if err != nil {
-		return s.explainFailure(ctx, q.record, err)
+		return q.offerStart(ctx, s.explainFailure(ctx, q.record, err))
 	}
 	q.result.Written, q.result.Received, q.result.Lost = written.Written, written.Received, written.Lost
 	err = s.start(ctx, q.record)
@@ -223,14 +225,24 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 	return err
 }
 
+// offerStart adds advice to the failure of a restore that has stopped the VM, unless its disks are half-written.
+func (q *request) offerStart(ctx context.Context, failure error) error {
+	t := q.record.Target
+	if guarded, err := vmrestore.Guarded(ctx, t); !q.stopped || q.record.Torn || guarded || err != nil {
+		return failure
+	}
+	return api.Advise(failure, "%s", api.Steps(api.ProblemOf(failure).Action,
+		api.Step("the restore has shut the VM down; to start it as it is", shell.Join("virsh", "--connect", t.Libvirt, "start", t.Name))))
+}
+
 // prepare stops the VM, saves its state, and stores the record.
 func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progress)) error {
-	wasRunning := q.plan.Running
-	if wasRunning {
+	if q.plan.Running {
 		report(api.Progress{What: "shutting down VM " + q.plan.Domain})
 		if err := vmrestore.Stop(ctx, q.record.Target, shutdownPatience); err != nil {
 			return fmt.Errorf("stopping VM %s: %w", q.plan.Domain, err)
 		}
+		q.stopped = true
 	}
 	if q.record.Target.Returned {
 		if err := vmrestore.ForgetMigration(ctx, q.record.Target); err != nil {
@@ -240,7 +252,7 @@ func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progr
 	if err := s.plan(ctx, q); err != nil { // the VM has stopped, or a worker may have changed it
 		return err
 	}
-	q.result.Running = wasRunning
+	q.result.Running = q.stopped
 	if q.save {
 		report(api.Progress{What: "saving the present state as snapshot " + q.record.Undo})
 		if err := s.saveState(ctx, q); err != nil {
