@@ -124,7 +124,7 @@ func (c container) check(ctx context.Context) (damage string, _ error) {
 	if slices.ContainsFunc(external, func(cause string) bool { return strings.Contains(message, cause) }) {
 		return "", fmt.Errorf("checking the image: %s", message)
 	}
-	return "qemu-img check fails:" + message[strings.LastIndex(message, ":")+1:], nil
+	return "its check fails:" + message[strings.LastIndex(message, ":")+1:], nil
 }
 
 // hideEncryption covers the container with an overlay at path, in which the header mentions no encryption. The metadata is not encrypted,

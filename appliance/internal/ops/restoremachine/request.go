@@ -231,8 +231,8 @@ func (q *request) offerStart(ctx context.Context, failure error) error {
 	if guarded, err := vmrestore.Guarded(ctx, t); !q.stopped || q.record.Torn || guarded || err != nil {
 		return failure
 	}
-	return api.Advise(failure, "%s", api.Steps(api.ProblemOf(failure).Action,
-		api.Step("the restore has shut the VM down; to start it as it is", shell.Join("virsh", "--connect", t.Libvirt, "start", t.Name))))
+	return api.Advise(failure, "%s", strings.TrimSpace(api.Steps(api.ProblemOf(failure).Action,
+		api.Step("the restore has shut the VM down; to start it as it is", shell.Join("virsh", "--connect", t.Libvirt, "start", t.Name)))))
 }
 
 // prepare stops the VM, saves its state, and stores the record.
