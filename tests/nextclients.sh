@@ -1,7 +1,7 @@
 #!/bin/sh
 # Puts clients of the Debian release after bookworm (QEMU, libnbd, libiscsi, libvirt) into build/next-clients/bin, beside those that are
 # installed: hosts have both. They bring their own libraries, need no root, and change nothing else. Does nothing when they are there.
-# The unpacked packages in build/next-clients/root include libvirt's daemon, for tests/administrator.
+# The unpacked packages in build/next-clients/root include libvirt's daemon, for tests/site.
 set -eu
 dir=${1:-$(dirname "$0")/../build/next-clients}
 release=trixie

@@ -17,11 +17,6 @@
 // The model does not predict whether a command succeeds. Any subsequence of a sequence is therefore valid too, so a failing sequence
 // is shrunk by replaying parts of it. The result is printed as command lines.
 //
-// A second operator has a real VM and libvirt at both sites. It protects, drills, restores, fails over and fails back, and checks that:
-//
-//   - At most one copy of the machine runs without an alert, as long as its gateway at home is running.
-//   - While the node's status is ok, the loss of the source site is recoverable with no more than the stated loss.
-//
 // For a long run, pass the number of steps:
 //
 //	go run ./tests/runner -full ./tests/operator -- -steps=10000

@@ -27,7 +27,7 @@ type Package struct {
 // detector would see no product code.
 func (p *Package) External() bool {
 	name, ok := strings.CutPrefix(p.Path, "tests/")
-	return ok && slices.Contains([]string{"system", "operator", "administrator", "browser", "lint", "packaged", "follow", "restore"}, name)
+	return ok && slices.Contains([]string{"system", "operator", "site", "browser", "lint", "packaged", "follow", "restore"}, name)
 }
 
 // Mode is one way to run a test.

@@ -1,4 +1,4 @@
-package administrator
+package site
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package administrator
+package site
 
 import (
 	"bytes"
@@ -15,29 +15,29 @@ import (
 
 // virshAsQEMUEnds runs a command while the VM's process ends. libvirtd can deadlock if a backup begins at that moment. It is then
 // restarted, and the result is empty.
-func (w *world) virshAsQEMUEnds(command string, args ...string) (out string) {
+func (v *vm) virshAsQEMUEnds(command string, args ...string) (out string) {
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		out, err = w.host.TryVirsh(append([]string{command, w.domain.Name}, args...)...)
+		out, err = v.host.TryVirsh(append([]string{command, v.domain.Name}, args...)...)
 		done <- err
 	}()
 	for {
 		select {
 		case err := <-done:
-			w.must(err)
+			v.must(err)
 			return out
 		case <-time.After(45 * time.Second): // longer than libvirt waits for a job
 		}
-		log, err := os.ReadFile(filepath.Join(w.host.Dir, "libvirtd.log"))
-		w.must(err)
+		log, err := os.ReadFile(filepath.Join(v.host.Dir, "libvirtd.log"))
+		v.must(err)
 		if bytes.Contains(log, []byte("entering monitor without asking for a nested job")) {
-			w.t.Log("  libvirtd has deadlocked; restarting it")
-			w.host.Restart(w.t)
+			v.t.Log("  libvirtd has deadlocked; restarting it")
+			v.host.Restart(v.t)
 			<-done
-			w.unclear = true
-			testenv.Until(w.t, "libvirt reports the VM as shut off", func() bool {
-				return !strings.Contains(w.host.Virsh(w.t, "list", "--name")+"\n", w.domain.Name+"\n")
+			v.unclear = true
+			testenv.Until(v.t, "libvirt reports the VM as shut off", func() bool {
+				return !strings.Contains(v.host.Virsh(v.t, "list", "--name")+"\n", v.domain.Name+"\n")
 			})
 			return ""
 		}
@@ -45,12 +45,12 @@ func (w *world) virshAsQEMUEnds(command string, args ...string) (out string) {
 }
 
 // finishBlockJob completes a job that virsh has stopped waiting for, because it took the end of a backup job for the end of its own.
-func (w *world) finishBlockJob(pivot bool) {
-	testenv.Until(w.t, "the block job has ended", func() bool {
+func (v *vm) finishBlockJob(pivot bool) {
+	testenv.Until(v.t, "the block job has ended", func() bool {
 		if pivot {
-			_, err := w.host.TryVirsh("blockjob", w.domain.Name, system.name, "--pivot") // refused until the job is ready
+			_, err := v.host.TryVirsh("blockjob", v.domain.Name, system.name, "--pivot") // refused until the job is ready
 			return err == nil
 		}
-		return w.virsh("blockjob", system.name, "--raw") == ""
+		return v.virsh("blockjob", system.name, "--raw") == ""
 	})
 }

@@ -1,4 +1,4 @@
-package administrator
+package site
 
 import (
 	"context"
@@ -15,6 +15,9 @@ import (
 
 const writeInterval = 50 * time.Millisecond
 
+// device is a disk with QEMU's path for it.
+type device struct{ name, path string }
+
 // guest writes to the VM's disks, and records their states. A state is recorded after the disks have reached it.
 type guest struct {
 	mu      sync.Mutex // held during a write
@@ -22,7 +25,7 @@ type guest struct {
 	history history
 	conn    *virt.Conn // nil while the guest must not write
 	domain  libvirt.Domain
-	disks   []disk // those to write to
+	disks   []device // those to write to
 }
 
 func (g *guest) states() history {
@@ -58,7 +61,7 @@ func (g *guest) write() error {
 	}
 	d, now := g.disks[g.rand.IntN(len(g.disks))], g.history.last()
 	cell, value := 1+g.rand.IntN(len(now[d.name])-1), byte(g.rand.Uint32()) // cell 0 is left to offline edits
-	command := fmt.Sprintf(`qemu-io -d %s "write -q -f -P %d %d %d"`, d.device, value, cell*cellBytes, cellBytes)
+	command := fmt.Sprintf(`qemu-io -d %s "write -q -f -P %d %d %d"`, d.path, value, cell*cellBytes, cellBytes)
 	return g.conn.Do(context.Background(), func(l *libvirt.Libvirt) error {
 		const humanMonitor = 1
 		if reply, err := l.QEMUDomainMonitorCommand(g.domain, command, humanMonitor); err != nil || strings.TrimSpace(reply) != "" {
@@ -79,7 +82,8 @@ func (g *guest) suspend() {
 }
 
 // resume returns after the guest's first write.
-func (g *guest) resume(conn *virt.Conn, domain libvirt.Domain, disks []disk) error {
+func (g *guest) resume(conn *virt.Conn, domain libvirt.Domain, disks []device) error {
+	g.suspend()
 	g.mu.Lock()
 	g.conn, g.domain, g.disks = conn, domain, disks
 	g.mu.Unlock()

@@ -1,0 +1,131 @@
+package site
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"log"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+var (
+	count     = flag.Int("operations", -1, "number of operations between the round trips; by default each one once, or a few with -short")
+	trips     = flag.Int("round-trips", -1, "number of round trips; by default 4, or 2 with -short")
+	accidents = flag.Int("accidents", -1, "number of random accidents; by default 20, or none with -short")
+	vmCount   = flag.Int("vms", 0, "number of VMs; by default one or two in each sequence")
+	patience  = flag.Duration("patience", testenv.WaitLimit, "time limit of each command and each wait")
+	only      = flag.String("only", "", "regular expression for the names of the operations to apply")
+	localCopy = flag.String("local-copy", "", "full or none; by default the mode changes at random")
+	root      = flag.String("root", "", "absolute path of an unpacked distribution whose libvirt and QEMU are used")
+)
+
+// overlayRoot runs a command with the files of the distribution in $0 laid over /usr. It hides the installed modules of libvirt and
+// QEMU, which other versions cannot load.
+const overlayRoot = `
+[ -x "$0/usr/sbin/libvirtd" ] || { echo "$0 has no libvirtd; run tests/nextclients.sh" >&2; exit 1; }
+mount -t overlay -o "lowerdir=$0/usr:/usr" overlay /usr
+for modules in "$0"/usr/lib/*/libvirt "$0"/usr/lib/*/qemu; do
+	mount --bind "$modules" "${modules#"$0"}"
+done
+exec "$@" -root=
+`
+
+func TestMain(m *testing.M) {
+	if flag.Parse(); *root != "" {
+		unshare, err := exec.LookPath("unshare")
+		if err == nil {
+			err = syscall.Exec(unshare, append([]string{unshare, "--mount", "--propagation", "private", "sh", "-ec", overlayRoot, *root}, os.Args...), os.Environ())
+		}
+		log.Fatal(err)
+	}
+	m.Run()
+}
+
+// totals counts the work of all sequences.
+type totals struct{ roundTrips, restores, operations, kills, states, points, pauses, reasons int }
+
+// tripsMax limits the round trips of a sequence, so that a failure can be repeated quickly.
+const tripsMax = 5
+
+// amount returns the value of a flag, or its default for this tier.
+func amount(flag *int, short, full int) int {
+	switch {
+	case *flag >= 0:
+		return *flag
+	case testing.Short():
+		return short
+	}
+	return full
+}
+
+//weir:extra
+func TestChangingSite(t *testing.T) {
+	l := newLab(t)
+	t.Log(l.first.Virsh(t, "version", "--daemon"))
+	operationsLeft, tripsLeft := amount(count, 6, len(selected(operations))), amount(trips, 2, 4)
+	if operationsLeft > 0 && len(selected(operations)) == 0 {
+		t.Fatalf("no operation matches %q", *only)
+	}
+	sequences := max((operationsLeft+len(operations)-1)/len(operations), (tripsLeft+tripsMax-1)/tripsMax)
+	for n := range sequences {
+		operations, trips := operationsLeft/(sequences-n), tripsLeft/(sequences-n)
+		operationsLeft, tripsLeft = operationsLeft-operations, tripsLeft-trips
+		t.Run(fmt.Sprint("sequence-", n+1), func(t *testing.T) { newSite(t, l).live(operations, trips) })
+	}
+	if n := amount(accidents, 0, 20); n > 0 {
+		t.Run("accidents", func(t *testing.T) { newStory(t, l).haveAccidents(n) })
+	}
+	t.Logf("changing site: %+v", l.totals)
+	l.first.logErrors(t)
+}
+
+// live creates VMs on the source hosts in turn, and spreads round trips evenly among random operations.
+func (s *site) live(count, trips int) {
+	for i := range cmp.Or(*vmCount, 1+s.rand.IntN(3)/2) {
+		v := s.newVM(fmt.Sprint("vm", i+1), s.hosts()[i%2])
+		v.periodic = s.rand.IntN(periodicStretch)
+		v.start()
+		v.addDisk()
+		v.protectAll()
+	}
+	chosen, done := selected(operations), 0
+	var order []int
+	for i := 0; i < count || done < trips; {
+		if done < trips && i*trips >= (done+1)*count {
+			s.roundTrip()
+			done++
+			continue
+		}
+		if i == len(order) {
+			order = append(order, s.rand.Perm(len(chosen))...)
+		}
+		s.anyVM().apply(chosen[order[i]])
+		i++
+	}
+	for _, v := range s.vms {
+		v.start()
+		v.settle()
+	}
+	s.checkLaterVMs()
+}
+
+func (h *host) logErrors(t *testing.T) {
+	if log, err := os.ReadFile(filepath.Join(h.Dir, "libvirtd.log")); err == nil {
+		counts := map[string]int{}
+		for _, m := range regexp.MustCompile(`error : (.{0,130})`).FindAllSubmatch(log, -1) {
+			counts[string(m[1])]++
+		}
+		for _, text := range slices.Sorted(maps.Keys(counts)) {
+			t.Logf("libvirt logged %d times: %s", counts[text], text)
+		}
+	}
+}
