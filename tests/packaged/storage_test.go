@@ -31,11 +31,12 @@ type storage struct {
 
 // storageKind has a VM of its name.
 type storageKind struct {
-	name   string
-	create func(*host) storage // with the content of /mnt/seed
+	name        string
+	create      func(*host) storage // with the content of /mnt/seed
+	readableOff bool                // rounds can read it while the VM is off
 }
 
-var storageKinds = []storageKind{{"file", onFile}, {"block", onBlockDevice}, {"luks", onLUKS}, {"private", onFileServer}, {"rbd", onCeph}}
+var storageKinds = []storageKind{{"file", onFile, true}, {"block", onBlockDevice, true}, {"luks", onLUKS, false}, {"private", onFileServer, false}, {"rbd", onCeph, false}}
 
 func onFile(h *host) storage {
 	const image = images + "file.qcow2"
@@ -181,12 +182,13 @@ const (
 // storedVM is a VM on one kind of storage.
 type storedVM struct {
 	storage
-	name, uuid, xml string
-	marks           byte // is added to a state to give its mark, so that the VMs differ
+	storageKind
+	uuid, xml string
+	marks     byte // is added to a state to give its mark, so that the VMs differ
 }
 
 func (h *host) startVM(kind storageKind, marks byte) storedVM {
-	v := storedVM{storage: kind.create(h), name: kind.name, marks: marks}
+	v := storedVM{storage: kind.create(h), storageKind: kind, marks: marks}
 	h.put("/root/vm.xml", fmt.Sprintf(`<domain type='qemu'><name>%s</name><memory unit='MiB'>32</memory><os><type>hvm</type></os><features><acpi/></features>
 <devices><disk type='%s'><driver type='%s'/>%s<target dev='vda'/></disk></devices></domain>`, v.name, v.kind, v.format, v.source))
 	h.run("virsh define /root/vm.xml; virsh start " + v.name)
@@ -208,7 +210,11 @@ func (v storedVM) restore(h *host) {
 	h.expectPoint(v.name, "good", v.marks+good)
 	h.writeMark(v.name, v.marks+shutOff)
 	h.run("virsh destroy " + v.name)
-	h.expectPoint(v.name, "off", v.marks+shutOff)
+	if v.readableOff {
+		h.expectPoint(v.name, "off", v.marks+shutOff)
+	} else {
+		h.fails("weir snapshot create "+v.name+"-vda@off", "vda")
+	}
 
 	h.run("virsh start " + v.name)
 	h.writeMark(v.name, v.marks+mistake)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -108,6 +109,7 @@ func (f *failback) refresh() error {
 	for _, v := range f.vms {
 		for _, m := range f.run.Machines {
 			if m.Name == v.machine {
+				v.absence.groupID = m.GroupID
 				v.absence.overlays = slices.Compact(slices.Sorted(slices.Values(append(v.absence.overlays, m.Unsent.Files...))))
 			}
 		}
@@ -198,7 +200,12 @@ func (v *vm) checkUnsent(a *absence) {
 		has := func(s storage) bool { return bytes.Equal(v.contentOf(s), want) }
 		saved := func(overlay string) bool {
 			v.must(os.WriteFile(overlay+".base", base.bytes(), 0o600))
-			return has(storage{image: overlay, format: "qcow2"})
+			s := storage{image: overlay, format: "qcow2"}
+			const cryptMethod = 35 // the offset in a qcow2 header
+			if v.read(overlay)[cryptMethod] != 0 {
+				s.secret = "secret,id=key,file=" + filepath.Join(v.named(v.home.gateway), "failbacks", a.groupID, "key")
+			}
+			return (s.secret == "") == (d.secret == "") && has(s)
 		}
 		if !bytes.Equal(base, want) && !slices.ContainsFunc(a.overlays, saved) && !has(d.storage) {
 			v.t.Fatalf("LOST WRITES: the unsent content of %+v is neither in its image nor in %q", d, a.overlays)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 )
@@ -19,6 +20,7 @@ type absence struct {
 	sent, stale machine               // the state that was failed over, and the state in which the VM was left at home
 	spare       map[string]spareImage // at home
 	overlays    []string              // in which the failbacks have saved unsent writes
+	groupID     string
 }
 
 // roundTrip fails all VMs over and brings them home, and changes them at each step.

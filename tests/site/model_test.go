@@ -26,8 +26,8 @@ type disk struct {
 // storage is where a disk is stored at one site.
 type storage struct {
 	image, format string // for qemu-img
-	encrypted     bool
-	opaque        bool // Weir may refuse to read it while the VM is off
+	secret        string // how qemu-img gets the passphrase, if the image is encrypted
+	opaque        bool   // Weir may refuse to read it while the VM is off
 }
 
 // hardware is the part of a VM's definition that the test changes.

@@ -53,8 +53,9 @@ func (v *vm) observe(h *host) machine {
 	m, domain := machine{content: state{}, settings: map[string]string{}}, v.definition(h)
 	for _, x := range domain.Devices.Disks {
 		d := disk{name: x.Target.Dev, bus: x.Target.Bus, serial: x.Serial, storage: v.storageOf(h, x.Source, x.Driver.Type)}
-		d.encrypted = x.Encryption != nil || x.Source.Encryption != nil
-		d.opaque = d.opaque || d.encrypted
+		if x.Encryption != nil || x.Source.Encryption != nil {
+			d.secret, d.opaque = diskSecret, true
+		}
 		x.Target, x.Address = nil, nil
 		m.disks, m.settings[d.image] = append(m.disks, d), v.marshal(&x)
 	}
@@ -96,11 +97,11 @@ func (s *site) storageOf(h *host, x *libvirtxml.DomainDiskSource, format string)
 
 func (s *site) contentOf(from storage) cells {
 	file, source := from.image, []string{"-f", from.format, from.image}
-	if from.encrypted {
+	if from.secret != "" {
 		driver := map[string]string{"raw": "luks,", "qcow2": "qcow2,encrypt."}[from.format]
-		source = []string{"--object", passphraseObject, "--image-opts", "driver=" + driver + "key-secret=key,file.filename=" + from.image}
+		source = []string{"--object", from.secret, "--image-opts", "driver=" + driver + "key-secret=key,file.filename=" + from.image}
 	}
-	if from.encrypted || from.format != "raw" || !filepath.IsAbs(file) {
+	if from.secret != "" || from.format != "raw" || !filepath.IsAbs(file) {
 		file = s.named("content")
 		s.tool(slices.Concat([]string{"qemu-img", "convert", "-U", "-O", "raw"}, source, []string{file})...)
 	}

@@ -21,6 +21,10 @@ func (v *vm) restore() {
 	v.finishRace()
 	before := v.remember()
 	v.totals.restores++
+	if v.oneIn(4) {
+		command = append(command, "--only", system.name)
+		want.hardware, want.content = before.hardware, before.content.with(system.name, want.content[system.name])
+	}
 	if v.coin() {
 		v.interruptRestore(command, want, before)
 		v.expectRestored(want, before)
@@ -31,8 +35,11 @@ func (v *vm) restore() {
 	v.restoreTime = time.Since(began)
 	if v.expectRestored(want, before); v.coin() {
 		restored := v.remember()
-		v.weir(v.gateway(), append(v.printed(out, "weir restore"), "--yes")...)
+		v.weir(v.gateway(), append(v.printed(out, "weir restore"), "--yes", "--start")...)
 		v.expectRestored(before, restored)
+		v.running, v.unclear = true, false
+		v.expectPower()
+		v.resumeGuest()
 	}
 }
 

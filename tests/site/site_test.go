@@ -84,7 +84,7 @@ func newSite(t *testing.T, l *lab, flags ...string) *site {
 	}
 	s.weir(node, "cluster", "site", "home", "gw1", "gw2")
 	s.weir(node, "cluster", "site", "standby", "dr", "--node", node)
-s.weir(node, "cluster", "retention", "7")
+	s.weir(node, "cluster", "retention", "7")
 	return s
 }
 

@@ -76,8 +76,8 @@ func (v *vm) useTransientDisk() {
 }
 
 const (
-	passphrase       = "test"
-	passphraseObject = "secret,id=key,data=" + passphrase
+	passphrase = "test"
+	diskSecret = "secret,id=key,data=" + passphrase
 )
 
 func (v *vm) plugEncrypted() {
@@ -91,13 +91,13 @@ func (v *vm) plugEncrypted() {
 		}
 		// qemu-img measures the speed of the key derivation, and gives up if the kernel has not yet accounted any processor time.
 		testenv.Eventually(v.t, "qemu-img creates a LUKS image", func() error {
-			_, err := harness.Run(v.t.Context(), "qemu-img", "convert", "--object", passphraseObject, "-O", "luks", "-o", "key-secret=key,iter-time=1", plain, image)
+			_, err := harness.Run(v.t.Context(), "qemu-img", "convert", "--object", diskSecret, "-O", "luks", "-o", "key-secret=key,iter-time=1", plain, image)
 			return err
 		})
 		v.encrypted = v.read(image)
 	}
 	d := data.inFile("raw", v.file("luks", v.encrypted), "<encryption format='luks'><secret type='passphrase' uuid='"+secret+"'/></encryption>")
-	d.encrypted, d.opaque = true, true
+	d.secret, d.opaque = diskSecret, true
 	v.plug(d, content)
 	v.start()
 	v.passTime()
