@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
@@ -89,6 +90,9 @@ const snapshotRoundMax = 10 * time.Minute
 
 // sealNamed seals a named point that contains every write before the call. For the copy of a machine, that takes a new round.
 func (g *Group) sealNamed(ctx context.Context, name string) (ident.Seq, error) {
+	if op, adopting := g.Gate.InProgress(gate.Adoption); adopting && g.Protector() == nil { // the volumes still show the previous host's last round
+		return 0, op.Refusal(g.Name)
+	}
 	if p := g.Protector(); p != nil {
 		waiting, cancel := context.WithTimeout(ctx, snapshotRoundMax)
 		defer cancel()
