@@ -168,17 +168,38 @@ func TestFailbackLosesTheStandbySite(t *testing.T) {
 	web.expectRunning(s.home)
 	s.expectSavedBlocks(saved, false)
 	s.expectSavedBlocks(s.home.libvirt.Dir, false)
+	if !testing.Short() {
+		s.undoFailover(db)
+		s.expectEqual(db.image, stale)
+	}
+}
+
+// undoFailover follows the runbook when the lost standby site returns.
+func (s *failbackSites) undoFailover(v *tinyVM) {
+	s.standby.libvirt.Virsh(s.t, "destroy", v.domainAt(s.standby))
+	s.node = start(s.t, s.ctx, s.node.Spec)
+	s.failback(s.node, api.StageCanceled, s.advised(s.awaitOutput(s.node, "has ended its part", "failback"), "weir failback")[1:]...)
+	testenv.Until(s.t, "the guard pauses the VM", func() bool { return s.home.libvirt.Virsh(s.t, "domstate", v.name) == "paused" })
+	s.weir(s.home.Daemon, "group", "overwrite", v.name)
+	s.home.libvirt.Virsh(s.t, "resume", v.name)
+	s.protect(s.home, v.name, "--adopt")
+	s.weir(s.home.Daemon, "snapshot", "create", v.name+"-vda@home")
+	v.expectRunning(s.home)
 }
 
 // damagePermitAndGiveUp shows that both an intact and an unreadable permit block other operations, until a forced cancellation.
 func (s *failbackSites) damagePermitAndGiveUp() {
 	machines := s.failback(s.node, api.StageHeld, "--plan", "shop", "--status").Machines
-	files, _ := filepath.Glob(filepath.Join(s.home.Data, "failbacks", machines[1].GroupID, "permit.json*"))
+	files, _ := filepath.Glob(filepath.Join(s.home.Data, "failbacks", machines[1].GroupID, "*.json*"))
 	if len(files) == 0 {
 		s.t.Fatal("there is no permit")
 	}
 	for _, file := range files {
 		s.must(os.WriteFile(file, []byte("damaged"), 0o600))
+	}
+	logs, _ := filepath.Glob(filepath.Join(s.home.libvirt.Dir, machines[1].Name+".*.undo-*"))
+	for _, file := range logs { // no record names them any more
+		s.must(os.Remove(file))
 	}
 	const refusal = "is part of a failback"
 	for _, m := range machines {
@@ -187,11 +208,10 @@ func (s *failbackSites) damagePermitAndGiveUp() {
 		}
 	}
 	s.failback(s.node, api.StageCanceled, "--plan", "shop", "--cancel", "--force")
-	for _, m := range machines {
-		testenv.Until(s.t, "only its volumes keep the group from being deleted", func() bool {
-			return !strings.Contains(declined(s.t, s.ctx, s.home.Daemon, 5, "group", "delete", m.Name, "--yes"), refusal)
-		})
-	}
+	testenv.Eventually(s.t, "the refusal is lifted", func() error {
+		_, err := harness.Run(s.ctx, weirBinary, "group", "delete", machines[1].Name, "--yes", "--admin", s.home.Addresses.Admin)
+		return err
+	})
 }
 
 // TestFailbackAfterDisksChanged gives new disks at the standby site the names of an excluded, an unsent and a removed disk.

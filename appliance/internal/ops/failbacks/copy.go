@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -38,6 +39,16 @@ func recordOf(plan vmrestore.Plan, base vmrestore.Point) imageRecord {
 		return imageRecord{Stamp: plan.Stamp, Saved: []string{}, Domain: base.Domain}
 	}
 	return imageRecord{Stamp: plan.Stamp, Saved: append([]string{}, plan.Images...)}
+}
+
+// loadRecord replaces a damaged record with one that allows only a full comparison of the images that have the guard.
+func (c Components) loadRecord(p failback.Permit) (imageRecord, error) {
+	r, err := load[imageRecord](c.Proc, p.Group, imagesFile)
+	if !errors.Is(err, recordfile.ErrDamaged) {
+		return r, err
+	}
+	c.Proc.Log.Warn("the record of a failback's images is damaged, so the failback cannot be undone", "machine", p.Machine, "error", err)
+	return imageRecord{Stamp: "unknown", Saved: []string{}}, nil
 }
 
 // limit lets a Sync overwrite only the saved images, and those that have the guard.
@@ -152,7 +163,7 @@ func (s *images) Recheck(ctx context.Context, p failback.Permit, report func(api
 func (s *images) sync(ctx context.Context, p failback.Permit, point api.Point, opt vmrestore.Options) error {
 	state := s.copyOf(p.Group)
 	if state.record == nil {
-		r, err := load[imageRecord](s.Proc, p.Group, imagesFile)
+		r, err := s.loadRecord(p)
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func (s *images) inspect(ctx context.Context, p failback.Permit, base string) (p
 	case err != nil:
 	case guarded:
 		var r imageRecord
-		r, err = load[imageRecord](s.Proc, p.Group, imagesFile)
+		r, err = s.loadRecord(p)
 		target = r.limit(target)
 	case base != "":
 		if from, err = s.contentAt(ctx, p, base); errors.Is(err, api.ErrNotFound) { // the node then uses the newest point too
