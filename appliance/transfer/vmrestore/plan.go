@@ -107,7 +107,7 @@ func (j *job) inspect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return j.target.withLibvirt(ctx, j.checkStart)
+	return j.target.withLibvirt(ctx, j.checkHost)
 }
 
 // newJob returns a job that only reads. The caller closes it, also after an error.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -28,8 +29,12 @@ type preflight struct {
 	causes, advice []string
 }
 
-// checkStart sets Plan.StartError. A restore is useful even then, so it is not an error of the job.
-func (j *job) checkStart(l *libvirt.Libvirt) error {
+// checkHost checks what the job needs besides its images. A restore is useful even if the VM cannot start, so that only sets Plan.StartError.
+func (j *job) checkHost(l *libvirt.Libvirt) error {
+	scratch := cmp.Or(j.target.Scratch, vm.DefaultScratch)
+	if err := mayWrite(scratch); err != nil {
+		return api.Advise(fmt.Errorf("%w: the gateway cannot use the scratch directory %s: %w", api.ErrConflict, scratch, err), "create it, with access for the gateway and for QEMU")
+	}
 	p := &preflight{job: j, l: l}
 	p.checkFiles()
 	for _, x := range j.domain.root.All("devices", "interface") {

@@ -25,9 +25,8 @@ type images struct {
 
 func (c Components) targetOf(p failback.Permit) vmrestore.Target {
 	d := p.Domain
-	source, _ := c.VMs.Source(p.Machine)
 	return vmrestore.Target{Libvirt: d.Libvirt, UUID: d.UUID, Name: d.Name, Directory: d.Dir, Exclude: d.Exclude, Confirmed: d.Confirmed,
-		Scratch: cmp.Or(source.Scratch, c.Proc.Config.Scratch)}
+		Scratch: c.VMs.ScratchFor(p.Machine, d.Libvirt)}
 }
 
 func (c Components) contentAt(ctx context.Context, p failback.Permit, point string) (vmrestore.Point, error) {

@@ -52,6 +52,7 @@ type Components struct {
 	VMs interface {
 		Source(machine string) (vm.Config, bool)
 		Home(machine string) *rpc.MachineHome
+		ScratchFor(machine, libvirt string) string
 		KnownDomain(machine string) string
 		AllowStart(ctx context.Context, machine string) error
 		Adopt(ctx context.Context, a vms.Adoption, report func(api.Progress)) (api.Protection, error)
