@@ -228,7 +228,9 @@ func TestFailbackAfterDisksChanged(t *testing.T) {
 		h.libvirt.Virsh(t, "start", web.domainAt(h))
 		return path
 	}
+	s.awaitProtected(s.home, "web")
 	kept := map[string]string{"removed": attach(s.home, "vdb", "removed"), "excluded": attach(s.home, "vdc", "excluded")}
+	s.home.libvirt.Virsh(t, "blockresize", "web", "vdb", "128K") // its successor is smaller, and so gets a new volume
 	s.protect(s.home, "web", "--exclude", "vdc", "--standby", s.disks)
 	s.weir(s.home.Daemon, "snapshot", "create", "web-vda@sent")
 	s.awaitProtected(s.home, "web")
@@ -247,11 +249,11 @@ func TestFailbackAfterDisksChanged(t *testing.T) {
 	}
 	s.failback(s.home.Daemon, api.StageHeld, "--plan", "shop", "--yes")
 	attach(s.standby, "vdd", "new3")
-	s.failback(s.node, api.StageDone, "--plan", "shop")
+	done := s.failback(s.node, api.StageDone, "--plan", "shop")
 	for content, path := range kept {
 		s.expectEqual(path, s.file("want", textBlocks(content)))
 	}
-	s.expectEqual(filepath.Join(s.disks, "web-vdb.raw"), kept["removed"])
+	s.expectEqual(filepath.Join(s.disks, "web-vdb.raw.kept-"+done.ID), kept["removed"])
 	list := s.home.libvirt.Virsh(t, "domblklist", "web")
 	for _, content := range []string{"excluded", "new1", "new2", "new3"} {
 		found := false

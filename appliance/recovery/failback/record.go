@@ -64,11 +64,18 @@ type Disk struct {
 	Path   string `json:"path"`
 }
 
+// Volume identifies a volume at a point, and the disk that it held.
+type Volume struct {
+	ID       string `json:"id"`
+	Attached bool   `json:"attached,omitempty"` // it was a disk of the machine
+	Disk     string `json:"disk,omitempty"`     // that disk's identity; empty in points of release 0.4.0 and earlier
+}
+
 // Result holds the outputs of tasks.
 type Result struct {
 	Protector string            `json:"protector,omitempty"` // Prepare: the gateway at the standby site
 	Base      string            `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
-	DiskIDs   map[string]string `json:"disk_ids,omitempty"`  // Prepare: the identities of the disks in that snapshot, by volume
+	Volumes   map[string]Volume `json:"volumes,omitempty"`   // Prepare: those of that snapshot, by name
 	Unsent    api.UnsentWrites  `json:"unsent,omitzero"`     // Save
 	Running   bool              `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again; Retract: it runs at home
 	Last      api.Point         `json:"last,omitzero"`       // Seal: the point that has all writes
@@ -130,7 +137,7 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 	}
 	switch u.Task {
 	case Prepare:
-		m.Protector, m.Base, m.DiskIDs = u.Result.Protector, u.Result.Base, u.Result.DiskIDs
+		m.Protector, m.Base, m.Volumes = u.Result.Protector, u.Result.Base, u.Result.Volumes
 	case Save:
 		unsent := u.Result.Unsent
 		m.Unsent = api.UnsentWrites{Bytes: unsent.Bytes, Snapshot: clip(unsent.Snapshot)}

@@ -2,7 +2,7 @@
 //
 //	begin.go      a node checks a request, and chooses the machines and their homes
 //	node.go       a node's tasks, and the grants with which the standby site protects failed-over VMs
-//	recycle.go    a node turns the disks of a failover into standby disks again
+//	recycle.go    a node turns the disks of a failover into standby disks again, with changeddisks.go
 //	authorize.go  a gateway lists the effects on its host, and stores the permits
 //	inspect.go    the dry run at the home gateway
 //	readiness.go  repeats that dry run while a VM is at home

@@ -100,7 +100,7 @@ func (n nodeTasks) prepare(ctx context.Context, o failback.Order) (result failba
 	if err != nil {
 		return result, err
 	}
-	if result.DiskIDs, err = n.diskIDs(ctx, base); err != nil {
+	if result.Volumes, err = n.volumesAt(ctx, base); err != nil {
 		return result, err
 	}
 	if result.Protector, result.Base = protectorOf(g), base.GetName(); result.Base != "" {
@@ -244,7 +244,7 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 	return err
 }
 
-// tidy removes the name and the rights that only the failback has needed.
+// tidy removes the name and the rights that only the failback has needed, and completes the standby disks.
 func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
 	if err := n.releaseBase(ctx, o); err != nil {
 		return err
@@ -257,6 +257,8 @@ func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
 	others := append(standbyGateways(st, n.Proc.CertName), o.Protector)
 	if o.Canceled {
 		others = []string{o.Home}
+	} else if err := n.addNewDisks(ctx, o); err != nil {
+		return err
 	}
 	for _, gateway := range others {
 		if gateway != g.GetGatewayName() && gateway != g.GetMachine().GetHome().GetGateway() {

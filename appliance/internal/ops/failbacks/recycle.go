@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/ops/migration/migrate"
-	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
@@ -30,7 +28,7 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 	if err != nil {
 		return err
 	}
-	returned, err := n.diskIDs(ctx, head)
+	returned, err := n.volumesAt(ctx, head)
 	if err != nil {
 		return err
 	}
@@ -44,9 +42,13 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 	}
 	for _, d := range o.Place.Disks {
 		i := slices.IndexFunc(head.GetVolumes(), func(v *rpc.VolumeState) bool { return v.GetName() == d.Volume })
-		if i < 0 || leftBehind(d.Volume, o.DiskIDs, returned) {
-			n.Proc.Event("warning", "failback.disk_kept", fmt.Sprintf("%s on node %s was left unchanged, because machine %s has no such protected disk any more; delete it when you do not need its data",
-				d.Path, d.Node, o.Name))
+		free := reusable(d.Volume, o.Volumes, returned)
+		if !free {
+			if free, err = n.keepDisk(ctx, o, head.GetPoint().GetGroup(), d); err != nil {
+				return err
+			}
+		}
+		if i < 0 || !free {
 			continue
 		}
 		spec := &rpc.Disk{Group: head.GetPoint().GetGroup(), Volume: head.GetVolumes()[i].GetVolume(), VolumeName: d.Volume, Node: d.Node, Kind: d.Kind, Place: d.Path}
@@ -55,30 +57,6 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 		}
 	}
 	return nil
-}
-
-// diskIDs returns the identities of a machine's disks at a point, by volume. Those of release 0.4.0 and earlier are empty.
-func (n nodeTasks) diskIDs(ctx context.Context, info *rpc.PointInfo) (map[string]string, error) {
-	stored, err := n.Cluster.Machine(ctx, info.GetPoint().GetGroup(), info.GetNumber())
-	if err != nil || len(stored) == 0 {
-		return nil, err
-	}
-	definition, err := machinedef.Decode(stored)
-	ids := map[string]string{}
-	for _, d := range definition.Disks {
-		ids[d.Volume] = d.ID
-	}
-	return ids, err
-}
-
-// leftBehind reports whether the disk that a volume had at the failover was removed or excluded since, so that it may hold the only
-// copy of some writes, or whether the volume is not used any more.
-func leftBehind(volume string, before, after map[string]string) bool {
-	returned := func(id string) bool { return id != "" && slices.Contains(slices.Collect(maps.Values(after)), id) }
-	id, wasDisk := before[volume]
-	_, isDisk := after[volume]
-	identified := slices.ContainsFunc(slices.Collect(maps.Values(before)), returned) // a domain that an operator has written has other IDs
-	return wasDisk && len(after) > 0 && (!isDisk || identified && !returned(id))
 }
 
 // recycleDisk adds a disk twice. The policy resync accepts the machine's writes, but would also overwrite those of any later user, so
