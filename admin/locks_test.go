@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 )
 
 func TestNoAdminTokenShortensALock(t *testing.T) {
@@ -19,5 +21,9 @@ func TestNoAdminTokenShortensALock(t *testing.T) {
 	}
 	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Shorten: true}); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("shortening: %v", err)
+	}
+	off := calls.With[api.MinimumRetentionSet]{Body: api.MinimumRetentionSet{Shorten: true}}
+	if _, err := client.Do(t.Context(), c, calls.SetMinimumRetention, off); !errors.Is(err, api.ErrForbidden) {
+		t.Errorf("shortening the minimum retention: %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/consensus"
@@ -16,6 +17,11 @@ import (
 func (n *Node) IsOnlyMember() bool {
 	all := n.raft.Members()
 	return len(all) == 1 && string(all[0].ID) == n.raft.ID()
+}
+
+// ClockErrors returns how far the clock of each gateway was ahead of the cluster's at its newest point.
+func (n *Node) ClockErrors() map[string]time.Duration {
+	return consensus.View(n.raft, (*meta.State).ClockErrors)
 }
 
 // Dial returns a client that calls the cluster as this node. The caller closes it.

@@ -154,7 +154,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	if err := errors.Join(p.allowSockets(), p.start(ctx, node)); err != nil {
 		return nil, err
 	}
-	if node.identity == nil {
+	if node.identity == nil || node.Bootstrap && gateway.exists && gateway.identity == nil { // the first set-up, which may have been interrupted
 		p.setMinimumRetention()
 	}
 	if gateway.identity == nil {

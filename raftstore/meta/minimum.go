@@ -101,12 +101,17 @@ func (ps *Points) MinimumOnly() bool { return ps.lock.minimum > 0 && ps.lock.day
 
 // Undercuts reports whether next keeps less than the group's present rule, and does not reach as far back as the minimum retention.
 func (s *State) Undercuts(id ident.GroupID, next Rule) bool {
-	if next.IsZero() || max(next.Daily, next.Hourly/24) >= s.minimum.days {
+	if next.IsZero() || next.reach() >= int64(s.minimum.days) {
 		return false
 	}
 	r := s.RuleOf(id)
 	return r.IsZero() || next.Last < r.Last || next.Minutely < r.Minutely || next.Hourly < r.Hourly || next.Daily < r.Daily ||
 		next.Weekly < r.Weekly || next.Monthly < r.Monthly || next.Yearly < r.Yearly
+}
+
+// reach returns roughly how many days a rule covers. The current week, month or year does not count, because it may just have begun.
+func (r Rule) reach() int64 {
+	return max(int64(r.Hourly/24), int64(r.Daily), (int64(r.Weekly)-1)*7, (int64(r.Monthly)-1)*30, (int64(r.Yearly)-1)*365)
 }
 
 // ForceDeletePoints is DeletePoints that overrides the minimum retention, but not a group's own lock. With it, root on a node can free

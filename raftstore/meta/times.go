@@ -88,6 +88,17 @@ func (ps *Points) shiftOf(number uint64) int64 {
 	return 0
 }
 
+// ClockErrors returns, for each gateway, how far its clock was ahead of the leader's when it committed its newest point.
+func (s *State) ClockErrors() map[string]time.Duration {
+	ahead, newest := map[string]time.Duration{}, map[string]int64{}
+	for _, g := range s.groups {
+		if g.headTime > newest[g.gatewayName] {
+			ahead[g.gatewayName], newest[g.gatewayName] = -time.Duration(g.shiftOf(g.numbers)), g.headTime
+		}
+	}
+	return ahead
+}
+
 // dropShifts removes the shifts that no longer apply to any point. To amortize the cost, it does nothing until shifts
 // far outnumber points.
 func (ps *Points) dropShifts() {

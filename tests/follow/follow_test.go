@@ -20,6 +20,7 @@ import (
 //weir:extra
 func TestProtectionFollowsMigration(t *testing.T) {
 	s := newSite(t)
+	s.weir(s.node, "cluster", "retention", "7")
 	s.weir(s.a.gateway, "snapshot", "schedule", "set", "nightly", "--group", "web", "--at", "02:00", "--expire", "14d")
 	s.migrate(s.a, s.b, true)
 	s.refused(s.b.gateway, "that this gateway may adopt", s.protect(s.b, "web", "--adopt")...)
@@ -27,6 +28,7 @@ func TestProtectionFollowsMigration(t *testing.T) {
 	s.join()
 	s.checkAdopted(s.b)
 	s.awaitDropped(s.a)
+	s.refused(s.a.gateway, "still protects its machine", "group", "restore", "web", "--from", "b/web")
 
 	s.weir(s.a.gateway, s.protect(s.a, "--all")...) // it must not make the VM a new machine
 	s.awaitLocalCopy(s.b, api.LocalCopyFull)

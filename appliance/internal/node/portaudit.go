@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/audit"
+	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/raftstore"
@@ -25,6 +26,7 @@ const (
 	portChangesAtOnce, portChangesEach   = 10000, 2.0
 	portDetailAtOnce, portDetailEach     = 4 << 20, 1 << 10 // bytes of requests
 	portRefusalsAtOnce, portRefusalsEach = 10, 1.0 / 600    // per action, because a revoked gateway retries every second
+	portEventsAtOnce, portEventsEach     = 20, 1.0 / 600    // events about deleted snapshots
 )
 
 // portAudit writes requests at the provider's port to the daemon's audit log.
@@ -33,16 +35,17 @@ type portAudit struct {
 	event func(level, kind, text string)
 	alone bool // only this process reaches the port, and the admin port already logs the user
 
-	changes, detail, refusals audit.Rate
-	unseen                    atomic.Uint64 // refusals that the rate limit has dropped
+	changes, detail, refusals, deletions audit.Rate
+	unseen                               atomic.Uint64 // refusals that the rate limit has dropped
 }
 
 // newPortAudit uses the admin port's audit log, or opens the log itself if that port is off.
 func newPortAudit(s *daemon.Process, log *audit.Log) (*portAudit, error) {
 	a := &portAudit{log: log, event: s.Event, alone: s.Role == api.RoleAll && !s.Config.Listens(),
-		changes:  audit.Rate{Burst: portChangesAtOnce, Each: portChangesEach, Now: time.Now},
-		detail:   audit.Rate{Burst: portDetailAtOnce, Each: portDetailEach, Now: time.Now},
-		refusals: audit.Rate{Burst: portRefusalsAtOnce, Each: portRefusalsEach, Now: time.Now},
+		changes:   audit.Rate{Burst: portChangesAtOnce, Each: portChangesEach, Now: time.Now},
+		detail:    audit.Rate{Burst: portDetailAtOnce, Each: portDetailEach, Now: time.Now},
+		deletions: audit.Rate{Burst: portEventsAtOnce, Each: portEventsEach, Now: time.Now},
+		refusals:  audit.Rate{Burst: portRefusalsAtOnce, Each: portRefusalsEach, Now: time.Now},
 	}
 	if a.log == nil {
 		var err error
@@ -70,8 +73,17 @@ func (a *portAudit) Begin(ctx context.Context, c raftstore.Change) (func(error),
 			end(api.ProblemOf(apierr.FromCluster(err)).Status, err.Error())
 		} else {
 			end(http.StatusOK, "")
+			a.reportDeletion(c)
 		}
 	}, nil
+}
+
+// reportDeletion publishes an event if a gateway has deleted a snapshot, which begins with removing its name. Snapshots also expire in
+// this way, so it is no alert.
+func (a *portAudit) reportDeletion(c raftstore.Change) {
+	if c.Role == string(certs.Gateway) && c.Action == "namePoint" && c.Request["name"] == nil && a.deletions.Take(callerOf(c), 1) == 0 {
+		a.event("info", "snapshot.deleted", fmt.Sprintf("gateway %s has deleted a snapshot of group %.200s", c.Name, c.Target))
+	}
 }
 
 // Refused implements raftstore.Audit.

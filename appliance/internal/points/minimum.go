@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -69,4 +70,21 @@ func (w *minimumWatch) look(st *rpc.StatusReply, event func(level, kind, text st
 		event("info", "lock.set", now.Text())
 	}
 	*w = minimumWatch{st.GetMinimumDays(), st.GetAppliedIndex()}
+}
+
+// clockErrorMax is the error of a gateway's clock from which a node reports it.
+const clockErrorMax = time.Hour
+
+// clockWatch holds the gateways whose wrong clock has been reported. Moving the clock is a common way to make backups expire.
+type clockWatch map[string]bool
+
+func (w clockWatch) look(ahead map[string]time.Duration, event func(level, kind, text string)) {
+	for gateway, by := range ahead {
+		wrong := by.Abs() >= clockErrorMax
+		if wrong && !w[gateway] {
+			event("warning", "gateway.clock", fmt.Sprintf("the clock of gateway %s differs from the cluster's by %.0f hours; "+
+				"its recovery points get the cluster's time, and no locked point expires early", gateway, by.Abs().Hours()))
+		}
+		w[gateway] = wrong
+	}
 }

@@ -86,15 +86,18 @@ func quotaOf(st *rpc.StatusReply, id ident.GroupID) *api.Quota {
 }
 
 // QuotaWatcher returns a function to call after each poll of the cluster. It publishes an event when a group reaches its quota,
-// drops below it, or has its lock changed, and when the minimum retention changes or prevents a deletion.
+// drops below it, or has its lock changed. It also reports changes of the minimum retention, and attempts to evade it.
 func (s *Policies) QuotaWatcher() func() {
-	full, kept, minimum := map[ident.UUID]bool{}, retentionWatch{}, minimumWatch{}
+	full, kept, minimum, clocks := map[ident.UUID]bool{}, retentionWatch{}, minimumWatch{}, clockWatch{}
 	return func() {
 		if s.proc.Phase() == api.HealthStarting {
 			return
 		}
 		st, _, _ := s.cluster.Latest()
 		minimum.look(st, s.proc.Event)
+		if node := s.cluster.LocalNode; node != nil && st.GetMinimumDays() > 0 {
+			clocks.look(node.ClockErrors(), s.proc.Event)
+		}
 		own := s.groups.ByID()
 		for _, g := range st.GetGroups() {
 			id, err := rpc.ToUUID(g.GetGroup())

@@ -155,6 +155,18 @@ func TestOnlyTheSiteFollowsAVM(t *testing.T) {
 	join := &rpc.ChangeHostRequest{Role: rights.Gateway, Name: "c", Record: &rpc.HostRecord{Site: "home"}}
 	l.want(rights.Methods["Provider/ChangeHost"].Allow(l.State, rights.Call{Caller: gateway("c"), Request: join}), rpc.ErrDenied)
 	l.want(l.restore("c"), rpc.ErrDenied)
+	l.want(l.restore("b"), rpc.ErrDenied) // a protects the VM, and has yet to report a sighting
+	report := func(state string) {
+		l.want(l.change(gateway("a"), func(m *rpc.MachineRecord) { m.SetSighting("a", state, nil) }), nil)
+	}
+	report(rpc.SightingProtected)
+	l.want(l.restore("b"), rpc.ErrDenied)
+	holder := idOf("a")
+	asHolder := rights.Call{Caller: gateway("b"), Request: &rpc.OpenSessionRequest{Group: l.web.UUID[:], Gateway: holder[:], GatewayName: "b"}}
+	l.want(rights.Methods["Provider/OpenSession"].Allow(l.State, asHolder), rpc.ErrOwned)
+	asHolder.Gone = "a"
+	l.want(rights.Methods["Provider/OpenSession"].Allow(l.State, asHolder), nil)
+	report(rpc.SightingLeft)
 	l.want(l.restore("b"), nil)
 
 	l = newLeader(t)
