@@ -114,6 +114,12 @@ func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (
 	return out, nil
 }
 
+// leftToNode reports whether a gateway has deleted a group that it cannot purge itself because of the minimum retention.
+func leftToNode(g *rpc.GroupStatus) bool {
+	policy := g.GetContact().GetPolicy()
+	return g.GetKept().GetMinimumDays() > 0 && policy.GetRetired() && policy.GetStandby() == api.StandbyNone
+}
+
 // purgeable finds the single group with the given name that no gateway is using.
 func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStatus, error) {
 	var found []string
@@ -128,7 +134,7 @@ func (s *Membership) purgeable(st *rpc.StatusReply, name string) (*rpc.GroupStat
 			why = api.Advise(fmt.Errorf("%w: a restore or a failback is fetching group %s", api.ErrConflict, describe.GroupName(g)), "weir group list shows it")
 		case own && s.groups.CheckRecordsReadable() != nil:
 			why = s.groups.CheckRecordsReadable()
-		case !own && !describe.HasLeft(g) && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Online)}, g.GetContact().GetState()):
+		case !own && !describe.HasLeft(g) && !leftToNode(g) && slices.Contains([]string{"", api.GatewayUnknown, string(contact.Online)}, g.GetContact().GetState()):
 			why = api.Advise(fmt.Errorf("%w: gateway %s may still be using the group", api.ErrConflict, g.GetGatewayName()), "delete and purge it there")
 		case own && len(g.GetVolumes()) > 0 && s.groups.Named(g.GetName()) != nil && id != name:
 			why = api.Advise(fmt.Errorf("%w: these may be the points that group %s is to be restored from", api.ErrConflict, g.GetName()), "if not, give the UUID: %s", id)
