@@ -164,11 +164,11 @@ func TestRecoverRefusesARevokedKey(t *testing.T) {
 	_, err := n.raft.Propose(&meta.SetKeys{Keys: []meta.Key{k}, Leaked: n.raft.Identity().Issuer})
 	wantErr(t, err, nil)
 	c.stop("n1")
-	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
+	_, err = Recover(t.Context(), opt, Force{RaftAside: true}, func(int64, int64) {})
 	wantErr(t, err, ErrOwnKeyRevoked)
 
 	opt.TLS = c.ca.Issue(rights.Node, "n1")
-	_, err = Recover(t.Context(), opt, true, func(int64, int64) {})
+	_, err = Recover(t.Context(), opt, Force{RaftAside: true}, func(int64, int64) {})
 	wantErr(t, err, nil)
 	if _, listed := c.start("n1").members.Registrar.Roster().Find(port.KeyIn(opt.TLS.Certificates[0].Leaf, k.Subject)); !listed {
 		t.Error("nodes that join would not know the new key")

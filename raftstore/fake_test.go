@@ -236,6 +236,7 @@ func (*fakeCopies) MissingPoints(ident.GroupID) replica.MissingPoints { return r
 func (*fakeCopies) StoredBytes(ident.GroupID) (int64, bool)           { return 0, false }
 func (*fakeCopies) NewBlockFinder() *replica.BlockFinder              { return nil }
 func (*fakeCopies) BucketErr() error                                  { return nil }
+func (*fakeCopies) BacklogBytes() int64                               { return 0 }
 func (*fakeCopies) LocalBytes() int64                                 { return 0 }
 func (*fakeCopies) PendingManifests() int                             { return 0 }
 func (*fakeCopies) PrepareClose()                                     {}

@@ -35,7 +35,7 @@ func (c *testCluster) told(name string, g ident.GroupID) uint64 {
 func (c *testCluster) recover(name string, aside bool) (Recovered, error) {
 	opt := c.options(name)
 	opt.Listen = "127.0.0.1:0"
-	return Recover(c.t.Context(), opt, aside, func(int64, int64) {})
+	return Recover(c.t.Context(), opt, Force{RaftAside: aside}, func(int64, int64) {})
 }
 
 // reads compares every retained point with its expected content, and returns the number of points.

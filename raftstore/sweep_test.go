@@ -171,7 +171,7 @@ func (s *sweepCase) start() (step string) {
 	}
 	opt := s.c.options("n1")
 	opt.Listen = s.c.addrs["n1"]
-	if _, err = Recover(s.t.Context(), opt, true, func(int64, int64) {}); err == nil {
+	if _, err = Recover(s.t.Context(), opt, Force{RaftAside: true}, func(int64, int64) {}); err == nil {
 		err = s.open()
 	}
 	if err != nil {

@@ -155,8 +155,11 @@ func (b *Bucket) Check(ctx context.Context, id pack.ID, size uint32) error {
 	return nil
 }
 
-// Delete removes an object. A missing object is not an error.
+// Delete removes an object and the copy of its catalogue. A missing object is not an error.
 func (b *Bucket) Delete(ctx context.Context, id pack.ID) error {
+	if err := b.remove(ctx, b.catalogue(id)); err != nil {
+		return err
+	}
 	return b.remove(ctx, b.object(id))
 }
 

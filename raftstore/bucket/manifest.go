@@ -22,7 +22,11 @@ func (b *Bucket) DeleteManifest(ctx context.Context, name string) error {
 
 // Manifests returns the names of the objects stored by PutManifest that start with prefix.
 func (b *Bucket) Manifests(ctx context.Context, prefix string) ([]string, error) {
-	root := b.name("past") + "/"
+	return b.namesIn(ctx, "past", prefix)
+}
+
+func (b *Bucket) namesIn(ctx context.Context, dir, prefix string) ([]string, error) {
+	root := b.name(dir) + "/"
 	var out []string
 	err := b.list(ctx, root+prefix, func(i Info) error {
 		out = append(out, strings.TrimPrefix(i.Name, root))

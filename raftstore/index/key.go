@@ -27,6 +27,7 @@ const (
 	keyHint       = 'h' // salted leaf: a pack that has such a block; see Hints
 	keyPackState  = 'd' // pack: its PackState
 	keyExamined   = 'e' // the last pack that was examined for deduplication
+	keyInherited  = 'b' // the last pack from before the node had a bucket
 	keyRestored   = 'r' // damaged pack whose notes were written again
 	keyDigests    = 'g' // volume, slot, ^number: the SlotDigests of an entry
 	keyDigested   = 'u' // volume: the point up to which its entries have digests

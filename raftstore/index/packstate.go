@@ -16,6 +16,9 @@ type PackState struct {
 	SavedBytes    int64 // sum of storepack.Reference.Bytes over all references that were made to it
 }
 
+// ReferencesEndUnknown is the recorded end of a reference file that must be written again. No file is that long, so it counts as damaged.
+const ReferencesEndUnknown = math.MaxInt32
+
 func packStateKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyPackState}, no) }
 
 func (s PackState) encode() []byte {
@@ -72,6 +75,20 @@ func (p *Packs) SetExamined(no uint32) error {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return nil
+}
+
+// Inherited returns the number of the last pack from before the node had a bucket. The first call with hasBucket records last as that
+// number, and a call without it removes the record.
+func (p *Packs) Inherited(hasBucket bool, last uint32) (uint32, error) {
+	key := []byte{keyInherited}
+	_, err := p.kv.get(key)
+	switch recorded := !errors.Is(err, pebble.ErrNotFound); {
+	case recorded == hasBucket:
+		return p.kv.getPackNumber(key)
+	case hasBucket:
+		return last, p.kv.db.Set(key, binary.LittleEndian.AppendUint32(nil, last), pebble.NoSync)
+	}
+	return 0, p.kv.db.Delete(key, pebble.NoSync)
 }
 
 func restoredKey(no uint32) []byte { return binary.BigEndian.AppendUint32([]byte{keyRestored}, no) }

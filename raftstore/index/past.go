@@ -29,9 +29,9 @@ const pointVersionReferences = 2
 // instead. WriteManifest returns the numbers of the referenced objects, with storepack.Shared set.
 //
 // A point that is forgotten during the call may be incomplete in the output. If a block is not in the bucket, WriteManifest
-// returns ErrLocal, possibly after writing partial output.
-func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring64.Bitmap, error) {
-	p := &pastWriter{w: bufio.NewWriterSize(w, 64<<10), objects: roaring64.New(), upTo: upTo}
+// returns ErrLocal, possibly after writing partial output, unless isLost reports that it can never be uploaded.
+func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64, isLost func(*Block) bool) (*roaring64.Bitmap, error) {
+	p := &pastWriter{w: bufio.NewWriterSize(w, 64<<10), objects: roaring64.New(), upTo: upTo, isLost: isLost}
 	volumes, references := map[uint32]bool{}, d.HasReferences()
 	err := d.scan(pointKey(g, 0)[:17], func(_, v []byte) error {
 		rec, err := DecodePoint(v)
@@ -54,6 +54,7 @@ func (d *DB) WriteManifest(w io.Writer, g ident.GroupID, upTo uint64) (*roaring6
 		}
 	}
 	p.uvarint(0)
+	_ = p.bytes(p.lost) // Flush reports the error
 	if err == nil && references != d.HasReferences() {
 		err = fmt.Errorf("%w: blocks have moved meanwhile", ErrLocal)
 	}
@@ -73,6 +74,8 @@ type pastWriter struct {
 	objects *roaring64.Bitmap
 	upTo    uint64
 	buf     []byte
+	isLost  func(*Block) bool
+	lost    []byte // the list of lost blocks, which follows the volumes
 
 	slot, number uint64
 	last         Loc
@@ -92,6 +95,7 @@ func (p *pastWriter) volume(d *DB, no uint32) (err error) {
 	p.slot, p.number = 0, 0
 	each := d.Each(no, 0, func(slot, number uint64, s *Slot) bool {
 		if number <= p.upTo {
+			p.extractLost(no, slot, number, s)
 			err = p.entry(slot, number, s)
 		}
 		return err == nil

@@ -34,7 +34,7 @@ func FuzzPast(f *testing.F) {
 		f.Fatal(err)
 	}
 	var b bytes.Buffer
-	objects, err := d.WriteManifest(&b, g, 1)
+	objects, err := d.WriteManifest(&b, g, 1, func(*Block) bool { return false })
 	if err != nil || objects.GetCardinality() != 4 {
 		f.Fatalf("objects %v, %v", objects, err)
 	}
@@ -55,4 +55,19 @@ func FuzzPast(f *testing.F) {
 	f.Add(b.Bytes())
 	f.Add(b.Bytes()[:b.Len()-5])
 	f.Fuzz(func(_ *testing.T, b []byte) { _ = read(b) })
+}
+
+// The list of lost blocks in a manifest, as release 0.5.0 writes it.
+func TestLostBlocksFormat(t *testing.T) {
+	stored := []byte{7, 3, 9, 16, 1, 4, 0, 0x10, 2, 0, 0, 0, 0xcd, 0xab, 0, 0, 0, 0, 0, 0}
+	w := pastWriter{isLost: func(*Block) bool { return true }}
+	w.extractLost(7, 3, 9, &Slot{2: {Leaf: 0xabcd, Class: 1, Loc: Loc{Ref: storepack.Ref{Pack: 5, At: 16, Len: 100}}}})
+	found := false
+	err := (&pastReader{in: bytes.NewReader(stored)}).lostBlocks(func(volume uint32, slot, number uint64, s *Slot) error {
+		found = volume == 7 && slot == 3 && number == 9 && s.Mask() == 4 && s[2].Leaf == 0xabcd
+		return nil
+	})
+	if err != nil || !found || !bytes.Equal(w.lost, stored) {
+		t.Errorf("wrote %x; read: %v, %v", w.lost, found, err)
+	}
 }

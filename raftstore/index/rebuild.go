@@ -31,20 +31,24 @@ type Rebuilt struct {
 	Left    []SkippedPoint // mostly deleted points, some of whose packs still exist
 	Damaged []error        // frames that failed verification
 	Kept    bool           // the original packs were set aside because points were left out
+
+	DamagedPacks []uint32 // the local packs that are damaged or missing
+	UnknownLoss  bool     // one of them has no summary, so Left may have points that were not deleted
 }
 
-// Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts (at most one per
-// group). states returns the state hashes that a point's commit specifies for its volumes. A point that does not match
-// them is left out. report is called with the pack bytes read so far and their total. The index is durable on return.
+// Rebuild creates a new index in dir, which must not exist, from the store packs and from pasts, in which each group's
+// newest manifest comes first. states returns the state hashes that a point's commit specifies for its volumes. A point whose
+// leaves do not match them is left out. A block whose content is lost keeps its leaf and its location, so that reads of it fail.
+// report is called with the pack bytes read so far and their total. The index is durable on return.
 func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Manifest, opt Options,
 	states func(*Point) (map[ident.VolumeID]leaf.State, error), report func(done, of int64)) (Rebuilt, error) {
 	d, err := Open(dir, opt)
 	if err != nil {
 		return Rebuilt{}, err
 	}
-	r := &rebuild{ctx: ctx, d: d, states: states, records: map[ident.GroupID]map[uint64]*Point{}, blocks: map[uint32]int64{},
+	r := &rebuild{ctx: ctx, d: d, store: store, floors: map[uint32]uint64{}, states: states, records: map[ident.GroupID]map[uint64]*Point{}, blocks: map[uint32]int64{},
 		newestInBucket: map[ident.GroupID]uint64{}, batch: d.db.NewBatch()}
-	err = r.read(store, report)
+	err = r.read(report)
 	for i := range pasts {
 		if err == nil {
 			err = r.past(&pasts[i])
@@ -65,6 +69,7 @@ func Rebuild(ctx context.Context, dir string, store *storepack.Store, pasts []Ma
 type rebuild struct {
 	ctx    context.Context
 	d      *DB
+	store  *storepack.Store
 	states func(*Point) (map[ident.VolumeID]leaf.State, error)
 	out    Rebuilt
 	batch  writeBatch
@@ -75,27 +80,34 @@ type rebuild struct {
 	loose          uint32                              // the last pack that was marked as loose
 	highest        uint32                              // highest volume number
 	newestInBucket map[ident.GroupID]uint64            // newest point in each group's past; local packs are ignored up to that point
+	floors         map[uint32]uint64                   // by volume number, the lowest number that its entries may get; see replaceRecords
 	wanted         map[ident.GroupID]map[uint64]map[ident.VolumeID]leaf.State
 }
 
 // keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, rank, pack, frame
 // offset, the index of the first block in the frame, and the mask of the blocks. The value holds the frame's length, the masks, the index of
-// the first block, and the classes and leaves.
+// the first block with flagUnreadable, and the classes and leaves.
 const keyFrame = 'x'
 
-const frameKeyBytes = slotKeyBytes + 12
+const (
+	frameKeyBytes  = slotKeyBytes + 12
+	flagUnreadable = 0x80
+)
 
 // recordChange stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
 // leaves.
-func (r *rebuild) recordChange(volume uint32, slot, number uint64, order rank, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
+func (r *rebuild) recordChange(volume uint32, slot, number uint64, from origin, at Loc, data, zero uint16, heads []storepack.BlockHead) error {
 	key := appendSlotKey(nil, volume, slot, ^number)
 	key[0] = keyFrame
-	key = binary.BigEndian.AppendUint32(append(key, byte(order)), at.Pack)
+	key = binary.BigEndian.AppendUint32(append(key, byte(from.rank)), at.Pack)
 	key = binary.BigEndian.AppendUint32(key, at.At)
 	key = binary.BigEndian.AppendUint16(append(key, at.Block), data)
 	value := binary.LittleEndian.AppendUint32(nil, at.Len)
 	value = binary.LittleEndian.AppendUint16(value, data)
 	value = binary.LittleEndian.AppendUint16(value, zero)
+	if from.unreadable {
+		at.Block |= flagUnreadable
+	}
 	value = append(value, at.Block)
 	return r.put(key, appendHeads(value, heads))
 }
@@ -125,86 +137,6 @@ func (r *rebuild) flush(o *pebble.WriteOptions) error {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
 	return errors.Join(r.d.lost(), r.ctx.Err())
-}
-
-// read scans all store packs.
-func (r *rebuild) read(store *storepack.Store, report func(done, of int64)) error {
-	if store.Linked() > 0 {
-		if err := r.d.AllowLinked(); err != nil {
-			return err
-		}
-	}
-	packs, references := store.Packs(), store.ReferenceFiles()
-	of := int64(0)
-	for _, n := range packs {
-		of += n
-	}
-	for _, no := range slices.Sorted(maps.Keys(packs)) {
-		intact := map[storepack.Ref]bool{}
-		err := store.Survey(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
-			intact[ref] = true
-			return r.frame(ref, typ, payload)
-		}, func(_ storepack.Ref, err error) { r.out.Damaged = append(r.out.Damaged, err) })
-		if errors.Is(err, storepack.ErrDamaged) { // a bad sector hides the rest of this pack; the others still count
-			r.out.Damaged = append(r.out.Damaged, err)
-		} else if err != nil {
-			return fmt.Errorf("store pack %d: %w", no, err)
-		}
-		if size, ok := references[no]; ok {
-			if err := r.references(store, no, size, intact); err != nil {
-				return err
-			}
-			delete(references, no)
-		}
-		r.out.Packs++
-		r.out.Bytes += packs[no]
-		report(r.out.Bytes, of)
-	}
-	for no, size := range references {
-		r.out.Damaged = append(r.out.Damaged, fmt.Errorf("%w: %d", storepack.ErrNotFound, no))
-		if err := r.references(store, no, size, nil); err != nil {
-			return err
-		}
-	}
-	return r.flush(pebble.NoSync)
-}
-
-func (r *rebuild) frame(ref storepack.Ref, typ uint8, payload []byte) error {
-	if typ == storepack.TypePoint {
-		p, err := DecodePoint(payload)
-		if err != nil {
-			return err
-		}
-		if r.records[p.Group] == nil {
-			r.records[p.Group] = map[uint64]*Point{}
-		}
-		r.records[p.Group][p.Number] = p // if there are duplicates, the last one was committed
-		for _, v := range p.Volumes {
-			r.highest = max(r.highest, v.Number)
-		}
-		return nil
-	}
-	h, err := storepack.ParseHead(payload)
-	if err != nil {
-		return err
-	}
-	if typ == storepack.TypeLoose && r.loose != ref.Pack {
-		r.loose = ref.Pack
-		if err := errors.Join(r.d.AllowLoose(), r.d.Packs.PutLoose(ref.Pack)); err != nil {
-			return err
-		}
-	}
-	r.blocks[ref.Pack] += int64(len(h.Blocks))
-	r.highest = max(r.highest, h.Volume)
-	first := 0
-	for _, c := range h.Slots {
-		n := c.DataBlocks()
-		if err := r.recordChange(h.Volume, c.Slot, h.Point, rankFrame, Loc{Ref: ref, Block: uint8(first)}, c.Data, c.Zero, h.Blocks[first:first+n]); err != nil {
-			return err
-		}
-		first += n
-	}
-	return nil
 }
 
 // verifyPoints determines which points are intact: those whose volumes match the state hashes in their commits.
@@ -324,6 +256,9 @@ func (r *rebuild) write() error {
 	if err := r.flush(pebble.Sync); err != nil {
 		return err
 	}
+	if r.highest > 0 {
+		r.highest += volumeLease // a pack that is missing now may have further numbers
+	}
 	return r.d.Volumes.putFormat(r.highest)
 }
 
@@ -343,7 +278,8 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 				if !intact.sees(number, e.Number, end) {
 					continue
 				}
-				if err := r.put(appendSlotKey(nil, number, slot, e.Number), appendSlot(nil, &e.Slot)); err != nil {
+				written := max(e.Number, r.floors[number])
+				if err := r.put(appendSlotKey(nil, number, slot, written), appendSlot(nil, &e.Slot)); err != nil {
 					return err
 				}
 				for k := range e.Slot {
@@ -354,7 +290,7 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 					}
 				}
 				before = e.Slot
-				markChanged(lists, number, e.Number, slot)
+				markChanged(lists, number, written, slot)
 			}
 		}
 		return nil

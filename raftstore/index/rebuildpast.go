@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/cockroachdb/pebble/v2"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/replicate/pack"
 )
 
 // Manifest is the history of a group's points as stored in the bucket.
@@ -25,7 +27,7 @@ type Manifest struct {
 		io.ByteReader
 	}
 	// Catalogues calls f serially with the number and catalogue of each object that the past refers to. It skips
-	// unavailable objects, and Rebuild then leaves out the points that need them.
+	// objects whose catalogue is lost, and Rebuild then leaves out the points that need them.
 	Catalogues func(f func(no uint32, c *storepack.Catalogue) error) error
 }
 
@@ -37,42 +39,95 @@ func headsKey(at storepack.Ref) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32([]byte{keyHeads}, at.Pack), at.At)
 }
 
-// past loads p. For all points up to p's newest, it supersedes the information from local packs.
+// past loads p. For all points up to p's newest, it supersedes the information from local packs. An earlier manifest of the same group
+// supersedes a later one in the same way, but only if it brings points back and all its objects are described.
 func (r *rebuild) past(p *Manifest) error {
 	in := &pastReader{in: p.In}
-	var points []*Point
+	var points []*Point // ascending
 	err := in.points(func(rec *Point) error {
 		if rec.Group != p.Group {
 			return fmt.Errorf("%w: the manifest of group %s has a point of group %s", ErrDamaged, p.Group, rec.Group)
 		}
 		points = append(points, rec)
-		r.newestInBucket[p.Group] = max(r.newestInBucket[p.Group], rec.Number)
 		return nil
 	})
 	if err == nil && in.references {
 		err = r.d.AllowReferences()
 	}
-	if err != nil || len(points) == 0 {
+	earlier := r.newestInBucket[p.Group] > 0
+	if err != nil || !slices.ContainsFunc(points, func(q *Point) bool { return !earlier || r.records[p.Group][q.Number] == nil }) {
 		return err
 	}
 	objects, err := r.heads(p)
 	if err != nil {
 		return err
 	}
-	numbers := r.renumber(p.Group, points)
-	err = in.entries(func(volume uint32, slot, number uint64, runs []pastRun) error {
-		if numbers[volume] == 0 {
-			return fmt.Errorf("%w: the manifest of group %s has entries of volume %d, which is in none of its points", ErrDamaged, p.Group, volume)
-		}
-		return r.entry(numbers[volume], slot, number, runs)
-	})
-	if err == nil {
-		err = r.flush(pebble.NoSync)
-	}
+	described, err := r.entries(in, r.renumber(points, earlier))
 	if err != nil {
-		return err
+		return fmt.Errorf("manifest of group %s: %w", p.Group, err)
+	}
+	if described || !earlier {
+		r.replaceRecords(points, earlier)
+	}
+	if earlier {
+		return nil
 	}
 	return r.d.Objects.PutManifest(p.Group, objects)
+}
+
+// entries reads the entries and the lost blocks of a manifest, and reports whether the catalogues describe all other blocks.
+func (r *rebuild) entries(in *pastReader, numbers map[uint32]uint32) (described bool, err error) {
+	described = true
+	err = in.entries(func(volume uint32, slot, number uint64, runs []pastRun) error {
+		if numbers[volume] == 0 {
+			return fmt.Errorf("%w: it has entries of volume %d, which is in none of its points", ErrDamaged, volume)
+		}
+		ok, err := r.entry(numbers[volume], slot, number, runs)
+		described = described && ok
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	var nowhere storepack.Ref
+	err = in.lostBlocks(func(volume uint32, slot, number uint64, blocks *Slot) error {
+		if nowhere.Pack == 0 {
+			nowhere = storepack.Ref{Pack: r.store.NewMissing(), Len: pack.FrameHeadBytes}
+			r.out.DamagedPacks = append(r.out.DamagedPacks, nowhere.Pack)
+		}
+		nowhere.At++
+		var heads []storepack.BlockHead
+		for _, k := range blocks {
+			if !k.IsZero() {
+				heads = append(heads, storepack.BlockHead{Class: k.Class, Leaf: k.Leaf})
+			}
+		}
+		return r.recordChange(numbers[volume], slot, number, origin{rankLost, true}, Loc{Ref: nowhere}, blocks.Mask(), 0, heads)
+	})
+	return described, errors.Join(err, r.flush(pebble.NoSync))
+}
+
+// replaceRecords makes the points of a manifest replace the group's records up to the newest of them. After an earlier manifest, the
+// later points continue under other volume numbers, whose entries must not be older than that point, or Forget would miss them.
+func (r *rebuild) replaceRecords(points []*Point, earlier bool) {
+	g, newest := points[0].Group, points[len(points)-1].Number
+	r.newestInBucket[g] = max(r.newestInBucket[g], newest)
+	records := map[uint64]*Point{}
+	for _, p := range points {
+		records[p.Number] = p
+	}
+	for number, p := range r.records[g] {
+		if number <= newest {
+			continue
+		}
+		records[number] = p
+		for _, v := range p.Volumes {
+			if earlier {
+				r.floors[v.Number] = max(r.floors[v.Number], newest+1)
+			}
+		}
+	}
+	r.records[g] = records
 }
 
 // heads stores the catalogues' frame descriptions under keyHeads keys, and returns the numbers of the objects.
@@ -98,24 +153,13 @@ func (r *rebuild) heads(p *Manifest) (*roaring64.Bitmap, error) {
 }
 
 // renumber maps the volume numbers of a past, which are those of the node that wrote it, to local numbers. A volume
-// that continues in local packs gets the number that it has there. The others get unused numbers. The past's point
-// records replace those from local packs.
-func (r *rebuild) renumber(g ident.GroupID, points []*Point) map[uint32]uint32 {
-	var next, last *Point
-	for number, p := range r.records[g] {
-		if number <= r.newestInBucket[g] {
-			delete(r.records[g], number)
-		} else if next == nil || number < next.Number {
+// of the newest manifest that continues in local packs gets the number that it has there. The others get unused numbers.
+func (r *rebuild) renumber(points []*Point, earlier bool) map[uint32]uint32 {
+	var next *Point
+	last := points[len(points)-1]
+	for number, p := range r.records[last.Group] {
+		if !earlier && number > last.Number && (next == nil || number < next.Number) {
 			next = p
-		}
-	}
-	if r.records[g] == nil {
-		r.records[g] = map[uint64]*Point{}
-	}
-	for _, p := range points {
-		r.records[g][p.Number] = p
-		if p.Number == r.newestInBucket[g] {
-			last = p
 		}
 	}
 	numbers := map[uint32]uint32{}
@@ -139,25 +183,26 @@ func (r *rebuild) renumber(g ident.GroupID, points []*Point) map[uint32]uint32 {
 
 // entry records the state of a slot at a point. Blocks that no catalogue describes become zero, so that the point fails
 // its state hash check.
-func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) error {
-	zero := ^uint16(0)
+func (r *rebuild) entry(volume uint32, slot, number uint64, runs []pastRun) (described bool, err error) {
+	zero, described := ^uint16(0), true
 	for _, run := range runs {
 		at, heads, err := r.headsOf(run)
 		if err != nil {
-			return err
+			return false, err
 		}
 		if heads == nil {
+			described = false
 			continue
 		}
-		if err := r.recordChange(volume, slot, number, rankFrame, at, run.blocks, 0, heads); err != nil {
-			return err
+		if err := r.recordChange(volume, slot, number, origin{}, at, run.blocks, 0, heads); err != nil {
+			return false, err
 		}
 		zero &^= run.blocks
 	}
 	if zero == 0 {
-		return nil
+		return described, nil
 	}
-	return r.recordChange(volume, slot, number, rankFrame, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
+	return described, r.recordChange(volume, slot, number, origin{}, Loc{Ref: storepack.Ref{Pack: math.MaxUint32}}, 0, zero, nil)
 }
 
 // headsOf returns the location and block heads of a run from its object's catalogue. The heads are nil if the catalogue

@@ -85,6 +85,7 @@ func (r *rebuild) branches(g ident.GroupID, v *history) []branch {
 
 // change is one frame's change to a slot.
 type change struct {
+	origin
 	volume uint32
 	slot   uint64
 	number uint64
@@ -101,21 +102,23 @@ func parseChange(k, v []byte) (change, error) {
 	}
 	c := change{volume: binary.BigEndian.Uint32(k[1:]), slot: binary.BigEndian.Uint64(k[5:]), number: binary.BigEndian.Uint64(k[13:])}
 	c.ref = storepack.Ref{Pack: binary.BigEndian.Uint32(k[22:]), At: binary.BigEndian.Uint32(k[26:]), Len: binary.LittleEndian.Uint32(v)}
-	c.data, c.zero, c.first, c.heads = binary.LittleEndian.Uint16(v[4:]), binary.LittleEndian.Uint16(v[6:]), v[8], v[9:]
+	c.data, c.zero, c.first, c.heads = binary.LittleEndian.Uint16(v[4:]), binary.LittleEndian.Uint16(v[6:]), v[8]&^flagUnreadable, v[9:]
+	c.origin = origin{rank(k[21]), v[8]&flagUnreadable != 0}
 	if len(c.heads) != 9*bits.OnesCount16(c.data) {
 		return change{}, fmt.Errorf("%w: frame record with %d bytes for mask %04x", ErrDamaged, len(c.heads), c.data)
 	}
 	return c, nil
 }
 
-// apply makes the change to a slot.
+// apply makes the change to a slot. An unreadable block does not replace another copy of the same content.
 func (c *change) apply(s *Slot) {
 	block, heads := c.first, c.heads
 	for i := range s {
 		switch {
 		case c.data>>i&1 != 0:
-			s[i] = Block{Class: classify.Class(heads[0]), Leaf: leaf.Leaf(binary.LittleEndian.Uint64(heads[1:])),
-				Loc: Loc{Ref: c.ref, Block: block}}
+			if l := leaf.Leaf(binary.LittleEndian.Uint64(heads[1:])); !c.unreadable || l != s[i].Leaf {
+				s[i] = Block{Class: classify.Class(heads[0]), Leaf: l, Loc: Loc{Ref: c.ref, Block: block}}
+			}
 			block, heads = block+1, heads[9:]
 		case c.zero>>i&1 != 0:
 			s[i] = Block{}
@@ -154,7 +157,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 		var changes []change
 		for _, it := range its {
 			for it.ok && it.now.slot == slot {
-				if it.now.number > r.newestInBucket[g] || storepack.IsShared(it.now.ref.Pack) {
+				if it.now.number > r.newestInBucket[g] || storepack.IsShared(it.now.ref.Pack) || it.now.rank == rankLost {
 					changes = append(changes, it.now)
 				}
 				if err := it.next(); err != nil {

@@ -79,13 +79,18 @@ func Open(ctx context.Context, b Bucket, g ident.GroupID, ring *keys.Ring) (*Rea
 	}
 	failed := fmt.Errorf("%w: %s", ErrNone, g)
 	for _, v := range all {
-		r, err := open(func(kind string) io.Reader { return &parts{ctx: ctx, bucket: b, prefix: v.name + kind, ring: ring} })
+		r, err := Ref{Name: v.name}.Open(ctx, b, ring)
 		if err == nil {
 			return r, nil
 		}
 		failed = errors.Join(failed, err)
 	}
 	return nil, failed
+}
+
+// Open opens one manifest, after reading and verifying all of it.
+func (m Ref) Open(ctx context.Context, b Bucket, ring *keys.Ring) (*Reader, error) {
+	return open(func(kind string) io.Reader { return &parts{ctx: ctx, bucket: b, prefix: m.Name + kind, ring: ring} })
 }
 
 func open(parts func(kind string) io.Reader) (*Reader, error) {

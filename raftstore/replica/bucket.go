@@ -37,7 +37,14 @@ func (s *Set) BucketErr() error {
 // LocalBytes returns the size of the local store packs that wait to be uploaded.
 func (s *Set) LocalBytes() int64 {
 	_, n := s.store.PackStore.Usage()
-	return n - s.deleter.LingeringBytes()
+	return n - s.deleter.LingeringBytes(0)
+}
+
+// BacklogBytes is LocalBytes without the packs from before the node had a bucket.
+func (s *Set) BacklogBytes() int64 {
+	last, inherited := s.store.PackStore.Inherited()
+	_, n := s.store.PackStore.Usage()
+	return n - inherited - s.deleter.LingeringBytes(last)
 }
 
 // ManifestPoint returns the number of the group's newest point in a manifest that this node has written since Open, or 0.

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestRebuildKeepsWhatIsLeftOut rebuilds an index with a damaged frame, so that no point is complete. The packs' data must survive the
-// node's start and another rebuild.
+// TestRebuildKeepsWhatIsLeftOut rebuilds an index with a damaged frame that has no summary, so that no point is complete. The packs'
+// data must survive the node's start and another rebuild.
 func TestRebuildKeepsWhatIsLeftOut(t *testing.T) {
 	mem := vfs.NewMem()
 	src := newSource(t, 81)
@@ -26,6 +26,7 @@ func TestRebuildKeepsWhatIsLeftOut(t *testing.T) {
 	}
 	n.close()
 	damage(t, mem, "node/replica/store/00000001.pack", 5000)
+	n.must(mem.Remove("node/replica/store/00000001.heads"))
 	sizes := func(dir string) map[string]int64 {
 		t.Helper()
 		names, err := mem.List(dir)

@@ -9,23 +9,9 @@ import (
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
-	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica/internal/scrub"
-	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target/ratelimit"
 )
-
-// RebuildIndex rebuilds a node's snapshot index from its store packs and from the manifests in the bucket, if there are any. No
-// Set may be open on opt.Dir. Only Dir, FS, Keys and Logger of opt are used. report receives the bytes of packs read so far, and
-// their total.
-//
-// The old index is moved to OldIndexDir once the new one is durable, so one of them survives a failure or a crash. If points had
-// to be left out, the packs are also kept in OldStoreDir, which only the administrator removes. While that directory exists,
-// RebuildIndex refuses to run, unless again says that the call is part of the same attempt.
-func RebuildIndex(ctx context.Context, opt Options, pasts []index.Manifest, again bool, report func(done, of int64)) (index.Rebuilt, error) {
-	opt.fill()
-	return store.RebuildIndex(ctx, opt.forStore(), pasts, again, report)
-}
 
 // MissingKey returns a keys.ErrKey that names the group and the key if one of the newest store packs is encrypted with a key that
 // the ring does not have. It ignores damage, which Scrub reports.
@@ -54,8 +40,9 @@ type ScheduledScrub struct {
 	Progress func(ScrubPosition) // is called after each step; may be nil
 }
 
-// ScrubLocal is like Scrub, but assumes that the objects in the bucket are intact, unless damage is known. Downloads may cost
-// money, and every node would download all objects. A resumed scrub reads the index and the damaged packs again, so it reports all
+// ScrubLocal is like Scrub, but downloads only the objects that are known to be damaged, or that the bucket does not list with
+// their size. Downloads may cost money, and every node would download all objects.
+// A resumed scrub reads the index and the damaged packs again, so it reports all
 // damage in the store.
 func (s *Set) ScrubLocal(ctx context.Context, q ScheduledScrub) (ScrubReport, error) {
 	opt := scrub.Options{Local: true}

@@ -108,7 +108,7 @@ func (s *Set) load() error {
 	if err := s.store.CheckAgainstPacks(len(ids)); err != nil {
 		return err
 	}
-	if err := errors.Join(s.store.Poisoned.Load(s.store, ids), s.store.DamagedPacks.Load(s.store)); err != nil {
+	if err := errors.Join(s.store.Poisoned.Load(s.store, ids), s.store.DamagedPacks.Load(s.store), s.store.LoadInherited()); err != nil {
 		return err
 	}
 	s.compactor.Signal()

@@ -212,7 +212,7 @@ func TestDamagedStandbyDiskIsNotBelieved(t *testing.T) {
 // The standby disk stands in for damaged frames, but does not hide them from a check of the store.
 func TestStandbyDiskDoesNotHideDamage(t *testing.T) {
 	c := newStandbyCase(t)
-	packs, err := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*"))
+	packs, err := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*.pack"))
 	if err != nil || len(packs) == 0 {
 		t.Fatalf("store packs %v: %v", packs, err)
 	}
@@ -237,7 +237,7 @@ func TestStandbyDiskDoesNotHideDamage(t *testing.T) {
 func TestRepairFromDetachedDisk(t *testing.T) {
 	c := newStandbyCase(t)
 	c.detachAll(t)
-	packs, err := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*"))
+	packs, err := filepath.Glob(filepath.Join(c.opt.Dir, "store", "*.pack"))
 	q, openErr := c.Point(c.first.point)
 	if err := errors.Join(err, openErr); err != nil || len(packs) == 0 {
 		t.Fatalf("store packs %v: %v", packs, err)

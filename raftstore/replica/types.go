@@ -15,6 +15,7 @@ import (
 var (
 	ErrNotIngested = store.ErrNotIngested // this node does not store the point
 	ErrNoReplica   = store.ErrNoReplica   // no other replica stores the point
+	ErrNoGoodCopy  = store.ErrNoGoodCopy  // the other replicas that store the point have lost a part of the range
 	ErrNoVolume    = store.ErrNoVolume    // the volume is not part of the point
 	ErrNoDisk      = store.ErrNoDisk      // the node has no such standby disk
 	ErrMismatch    = store.ErrMismatch    // the content does not match the state hash of its commit

@@ -67,6 +67,8 @@ func mayOpen(s *meta.State, c Call) error {
 			"first run there: weir protect stop %s", denial(r), name, Title(g), g.GatewayName, shell.Word(g.Name))}
 	case err != nil || s.HasOwned(g.ID, name) || mayFollow(s, g, name):
 		return err
+	case g.GatewayName == "" && g.Head.IsZero():
+		return nil // a recovery has kept only its point numbers, so it is like a new group
 	case g.Gateway.IsZero() && !r.GetReplace() && s.MayReplace(name, g.GatewayName):
 		return nil // recovered without an owner: the gateway that continues its history gets it
 	case !g.Gateway.IsZero() && !r.GetTakeover() && string(r.GetGateway()) != string(g.Gateway[:]):

@@ -230,12 +230,15 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	m.must(os.RemoveAll(s3.Folder()))
 	s3.Start()
 	m.AwaitAside("gw$ weir status", 0, "weir gw (gateway): degraded", "provider node p1 cannot use the bucket: …",
-		"do: correct s3.url, or restore the bucket; …:", "weir provider recover --force --config FILE", "…")
+		"do: correct s3.url, or restore the bucket; …:", "weir provider recover --force --accept-loss --config FILE", "…")
 	m.must(m.daemons["p1"].Stop(), os.Mkdir(s3.Folder(), 0o755))
 	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"]); err == nil {
 		m.t.Fatal("a cluster with a bucket was recovered without its settings")
 	}
-	run(m.t, m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"], "--config", settings)
+	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"], "--config", settings); err == nil {
+		m.t.Fatal("the points of the lost bucket were dropped without --accept-loss")
+	}
+	run(m.t, m.ctx, weirBinary, "provider", "recover", "--force", "--accept-loss", "--data", m.data["p1"], "--config", settings)
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--config", settings)
 	m.Aside("gw$ weir wait web && weir verify web", 0, "…")
 	m.prints("gw", "", "snapshot", "create", "web@again")

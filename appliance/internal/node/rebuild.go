@@ -14,7 +14,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/raftstore"
-	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/replica"
 )
 
@@ -26,6 +25,20 @@ type IndexRebuilt struct {
 	Left    []string `json:"left_out,omitempty"`
 	Damaged []string `json:"damaged,omitempty"`
 	Kept    string   `json:"kept,omitempty"` // directory with the original packs; "" if nothing was left out
+	Held    string   `json:"held,omitempty"` // directory in the bucket that preserves the manifests and objects of omitted points
+
+	Lost        []LostRange `json:"lost,omitempty"`
+	LostOmitted int         `json:"lost_omitted,omitempty"` // further lost ranges
+}
+
+// LostRange is a range of a volume that the node cannot read at some of its recovery points.
+type LostRange struct {
+	Group  string   `json:"group"`
+	Volume string   `json:"volume"`
+	Offset int64    `json:"offset"`
+	Length int64    `json:"length"`
+	Points []uint64 `json:"points"`
+	Error  string   `json:"error"`
 }
 
 // RebuildIndex rebuilds the snapshot index of a stopped provider from its store packs and its bucket.
@@ -43,8 +56,15 @@ func readingPacks(report func(api.Progress)) func(done, of int64) {
 	}
 }
 
-func describeRebuilt(cfg config.Config, r index.Rebuilt) IndexRebuilt {
-	out := IndexRebuilt{Packs: r.Packs, Bytes: r.Bytes, Points: r.Points}
+func describeRebuilt(cfg config.Config, r raftstore.Rebuilt) IndexRebuilt {
+	out := IndexRebuilt{Packs: r.Packs, Bytes: r.Bytes, Points: r.Points, Held: r.Held, LostOmitted: r.LostOmitted}
+	for _, l := range r.Lost {
+		lost := LostRange{Group: l.Group.String(), Volume: l.VolumeName, Offset: l.Off, Length: l.Len, Error: l.Err.Error()}
+		for _, p := range l.Points {
+			lost.Points = append(lost.Points, uint64(p.End))
+		}
+		out.Lost = append(out.Lost, lost)
+	}
 	if r.Kept {
 		out.Kept = filepath.Join(cfg.Data, "provider", "replica", replica.OldStoreDir)
 	}

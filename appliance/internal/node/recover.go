@@ -1,13 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/certs"
@@ -24,6 +28,8 @@ type Recovery struct {
 	Cluster string // cluster UUID; needed only if the certificates are lost
 	Name    string // node name; needed only if the certificates are lost
 	Aside   bool   // set aside the remaining Raft state
+
+	AcceptLoss bool // drop the retained points that cannot be recovered
 }
 
 // Recovered describes what Recover found.
@@ -31,6 +37,9 @@ type Recovered struct {
 	IndexRebuilt
 	Cluster string           `json:"cluster"`
 	Groups  []RecoveredGroup `json:"groups"`
+
+	IndexKept bool     `json:"index_kept,omitempty"` // the node's index was intact
+	Dropped   []string `json:"dropped,omitempty"`    // for each group, the retained points that were given up
 }
 
 // RecoveredGroup is a group of a Recovered.
@@ -57,10 +66,16 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 	if alone {
 		opt.Listen, opt.ReplicationFactor = "127.0.0.1:0", 1
 	}
-	r, err := raftstore.Recover(ctx, opt, how.Aside, readingPacks(report))
+	r, err := raftstore.Recover(ctx, opt, raftstore.Force{RaftAside: how.Aside, AcceptLoss: how.AcceptLoss}, readingPacks(report))
 	if errors.Is(err, raftstore.ErrRaftStateExists) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err),
 			"if the other nodes are lost permanently, or points are no longer available, add --force: it keeps all that this node holds; otherwise start the node")
+	} else if errors.Is(err, raftstore.ErrWouldDrop) {
+		for _, damage := range r.Damaged[:min(len(r.Damaged), damagesLogged)] {
+			log.Warn("damaged or missing", "err", damage)
+		}
+		err = api.Advise(fmt.Errorf("%w: nothing was changed, because %w: %s", api.ErrConflict, err, strings.Join(describeDropped(r), "; ")),
+			"put the missing files or objects back and run the command again, or recover a node that has these points; to continue without them, add --accept-loss")
 	} else if errors.Is(err, raftstore.ErrBucketNeeded) {
 		err = api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "give the node's settings by --config FILE, or --s3 URL; for a bucket that is lost, an empty one")
 	} else if errors.Is(err, raftstore.ErrOwnKeyRevoked) {
@@ -71,11 +86,28 @@ func Recover(ctx context.Context, cfg config.Config, how Recovery, log *slog.Log
 	if err != nil {
 		return Recovered{}, err
 	}
-	out := Recovered{IndexRebuilt: describeRebuilt(cfg, r.Rebuilt), Cluster: l.Identity.Cluster.String()}
+	out := Recovered{IndexRebuilt: describeRebuilt(cfg, r.Result), Cluster: l.Identity.Cluster.String(), IndexKept: r.IndexKept, Dropped: describeDropped(r)}
 	for _, g := range r.Groups {
 		out.Groups = append(out.Groups, RecoveredGroup{ID: g.ID.String(), Name: g.Name, Points: g.Points, Newest: describe.Point(g.Head), KeepsAll: g.KeepLast == 0, LockDays: g.LockDays})
 	}
 	return out, nil
+}
+
+// damagesLogged limits the damaged files and objects that a stopped recovery names.
+const damagesLogged = 100
+
+func describeDropped(r raftstore.Recovered) (groups []string) {
+	for _, d := range r.Dropped {
+		name := cmp.Or(d.GroupName, d.Group.String())
+		text := fmt.Sprintf("%s of group %s", english.Plural(d.Points, "point", ""), name)
+		if d.Points == 0 {
+			text = fmt.Sprintf("all points of group %s, which has no complete manifest in the bucket", name)
+		} else if len(d.Snapshots) > 0 {
+			text += fmt.Sprintf(", including the %s %s", english.PluralWord(len(d.Snapshots), "snapshot", ""), strings.Join(d.Snapshots, ", "))
+		}
+		groups = append(groups, text)
+	}
+	return groups
 }
 
 // recoveryCertificates returns the node's certificate. alone reports that the directory belongs to weir up. If there are no

@@ -299,6 +299,27 @@ func (p *Bucket) Put(ctx context.Context, content []byte) (pack.ID, error) {
 	return id, err
 }
 
+// PutCatalogue implements replica.Bucket.
+func (p *Bucket) PutCatalogue(ctx context.Context, id pack.ID, content []byte) error {
+	if _, err := p.identify(ctx); err != nil {
+		return err
+	}
+	return p.remote.PutCatalogue(ctx, id, content)
+}
+
+// Catalogue implements replica.Bucket.
+func (p *Bucket) Catalogue(ctx context.Context, id pack.ID) ([]byte, error) {
+	return p.remote.Catalogue(ctx, id)
+}
+
+// Sizes implements replica.Bucket.
+func (p *Bucket) Sizes(ctx context.Context) (map[pack.ID]bucket.Sizes, error) {
+	if _, err := p.identify(ctx); err != nil {
+		return nil, err
+	}
+	return p.remote.Sizes(ctx)
+}
+
 // Keys implements replica.Bucket.
 func (p *Bucket) Keys(ctx context.Context) ([]keys.ID, error) {
 	if _, err := p.identify(ctx); err != nil {
@@ -433,7 +454,7 @@ func Advice(err error) string {
 		return "set the clock of the node, or that of the S3 server (chrony, systemd-timesyncd)" + meanwhile
 	case errors.Is(err, ErrOtherBucket), errors.Is(err, bucket.ErrNoBucket):
 		return "correct s3.url, or restore the bucket; only if it is lost permanently, create an empty one, stop all nodes, and run on one of them: " +
-			"weir provider recover --force --config FILE"
+			"weir provider recover --force --accept-loss --config FILE"
 	case errors.Is(err, errUnknownGroups):
 		return "stop all nodes, and run on one of them: weir provider recover --force --config FILE"
 	case errors.Is(err, errNoIdentity), errors.Is(err, keys.ErrKey):

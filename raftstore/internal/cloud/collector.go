@@ -175,7 +175,8 @@ func (k *Collector) deleteObjects(ctx context.Context, purged map[ident.GroupID]
 	return k.drop(ctx, todo)
 }
 
-// drop deletes up to objectsPerRound condemned objects, and removes them from the State.
+// drop deletes up to objectsPerRound condemned objects, and removes them from the State. Those that a hold preserves stay in the
+// bucket, and are deleted as orphans when it has ended.
 func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 	todo = todo[:min(len(todo), objectsPerRound)]
 	if len(todo) == 0 {
@@ -184,10 +185,14 @@ func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 	if _, err := k.bucket.refreshIdentity(ctx); err != nil {
 		return err
 	}
+	held, _, err := bucket.Hold{Bucket: k.bucket.remote}.LastObject(ctx)
+	if err != nil {
+		return err
+	}
 	drop := &meta.MarkObjects{Mark: meta.Drop}
 	var failed error
 	for _, o := range todo {
-		if failed = k.fault(fault.BeforeObjectDelete); failed == nil {
+		if failed = k.fault(fault.BeforeObjectDelete); failed == nil && o.Number > held {
 			failed = k.bucket.remote.Delete(ctx, o.ID)
 		}
 		if failed == nil {
@@ -201,7 +206,7 @@ func (k *Collector) drop(ctx context.Context, todo []meta.Object) error {
 	if len(drop.Numbers) == 0 {
 		return failed
 	}
-	_, err := k.raft.Propose(drop)
+	_, err = k.raft.Propose(drop)
 	return errors.Join(failed, err)
 }
 
@@ -215,6 +220,9 @@ func (k *Collector) deleteOrphans(ctx context.Context) error {
 		return err
 	}
 	if err := k.bucket.checkGroupsKnown(ctx); err != nil { // apparent orphans may be all that is left of a group
+		return err
+	}
+	if _, held, err := (bucket.Hold{Bucket: k.bucket.remote}).LastObject(ctx); err != nil || held { // or of dropped points
 		return err
 	}
 	ban := &meta.BanObjects{}

@@ -86,6 +86,9 @@ func (s *Store) rebuildIndex(ctx context.Context, opt replica.Options, hooks Reb
 		return nil, errors.Join(damage, err)
 	}
 	text := fmt.Sprintf("The snapshot index was damaged, and was rebuilt with %d recovery points from %d store packs.", out.Points, out.Packs)
+	if len(out.Damaged) > 0 {
+		text += " Stored data is damaged too; weir scrub lists the ranges that cannot be repaired."
+	}
 	if out.Kept {
 		text += fmt.Sprintf(" %d deleted or incomplete points were left out, so the packs are also kept in %s. Remove that directory if no point is missing.",
 			len(out.Left), filepath.Join(opt.Dir, replica.OldStoreDir))
@@ -193,6 +196,7 @@ type Copies interface {
 	ObjectUse(follows func(ident.GroupID) bool, limit int) (replica.UnusedObjects, error)
 	BucketErr() error
 	LocalBytes() int64
+	BacklogBytes() int64
 	PendingManifests() (groups int)
 	PrepareClose()
 	Close() error

@@ -33,13 +33,14 @@ func (s backlogPacks) Put(group ident.GroupID, id pack.ID, b []byte) error {
 	return s.packStore.Put(group, id, b)
 }
 
-// CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket.
+// CheckBacklog returns packs.ErrFull while too much content is waiting for upload to the bucket. The content from before the switch
+// to the bucket does not count.
 func (s *Store) CheckBacklog() error {
 	if s.bucket == nil {
 		return nil
 	}
 	_, wire := s.Packs.Usage()
-	stored, limit := s.Copies.LocalBytes(), s.bucket.Config().LocalMax
+	stored, limit := s.Copies.BacklogBytes(), s.bucket.Config().LocalMax
 	if stored+wire <= limit || stored <= limit && !s.ingestBlocked() {
 		return nil
 	}

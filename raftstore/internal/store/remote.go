@@ -47,7 +47,8 @@ func fromPeers[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, a
 }
 
 // AskReplicas calls ask on the other replicas of a point's group until one succeeds. why is the reason that this node cannot
-// answer. The error also matches replica.ErrNoReplica if every replica answered that it lacks the point.
+// answer. The error also matches replica.ErrNoReplica if every replica answered that it lacks the point, or
+// replica.ErrNoGoodCopy if all those that have it reported damage.
 func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point, why error,
 	ask func(context.Context, rpc.ProviderClient) (Rep, error),
 ) (Rep, error) {
@@ -56,7 +57,7 @@ func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point,
 	if err != nil {
 		return none, err
 	}
-	nowhere := true
+	nowhere, lost := true, true
 	for _, node := range at {
 		if node.ID == r.raft.ID() {
 			continue
@@ -68,6 +69,10 @@ func AskReplicas[Rep any](ctx context.Context, r *RemoteReplicas, p ident.Point,
 			return rep, nil
 		}
 		why, nowhere = errors.Join(why, fmt.Errorf("%s: %w", node.Name, err)), nowhere && errors.Is(err, rpc.ErrNotIngested)
+		lost = lost && (errors.Is(err, rpc.ErrNotIngested) || errors.Is(err, rpc.ErrDamaged))
+	}
+	if lost && !nowhere {
+		why = errors.Join(why, replica.ErrNoGoodCopy)
 	}
 	if nowhere && errors.Is(why, replica.ErrNotIngested) {
 		why = errors.Join(why, replica.ErrNoReplica)

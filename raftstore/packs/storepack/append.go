@@ -88,6 +88,8 @@ type Batch struct {
 	no uint32
 	a  *active // nil for a linked pack
 
+	records []byte // for the summary, which must not name a point before its frames are durable
+
 	// Loose means that the frames were built with fast compression, and that recompressing them would save
 	// significant space.
 	Loose bool
@@ -97,7 +99,9 @@ type Batch struct {
 func (t Batch) Pack() uint32 { return t.no }
 
 // Sync makes the batch and its pack's directory entry durable. If it fails, nothing may refer to the batch's frames.
-func (t Batch) Sync() error {
+func (t Batch) Sync() error { return SyncAll([]Batch{t}) }
+
+func (t Batch) sync() error {
 	if t.a == nil {
 		return full(durable.SyncDir(t.s.opt.FS, t.s.dir))
 	}
@@ -136,7 +140,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	batch := Batch{s: s, no: a.no, a: a, Loose: b.saved > len(b.out)/16}
+	batch := Batch{s: s, no: a.no, a: a, records: b.records, Loose: b.saved > len(b.out)/16}
 	if _, err := a.f.WriteAt(b.out, at); err != nil {
 		s.abandon(a)
 		batch.Release()
@@ -150,12 +154,17 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 		s.passing.wrote(a.no)
 	}
 	refs := make([]Ref, len(b.refs))
+	var summary []byte
 	for i, r := range b.refs {
 		refs[i] = Ref{Pack: a.no, At: uint32(at) + r.At, Len: r.Len}
 		if f := b.frames[i]; f != nil {
 			s.cache.put(refs[i], f)
 		}
+		if b.heads[i] != nil {
+			summary = appendHeadFrame(summary, refs[i].At, r.Len, b.heads[i])
+		}
 	}
+	s.Summaries.append(a.no, summary)
 	b.Reset()
 	return refs, batch, nil
 }
@@ -199,7 +208,7 @@ func (s *Store) reserve(t temperature, n int) (*active, int64, error) {
 	i := s.packs[s.active[t].no]
 	at := i.bytes
 	i.bytes += int64(n)
-	s.bytes += int64(n)
+	s.bytes.add(s.active[t].no, int64(n))
 	i.pending++
 	s.active[t].use()
 	return s.active[t], at, nil
@@ -218,7 +227,7 @@ func (s *Store) beginLocked(t temperature) error {
 		delete(s.packs, no)
 		return errors.Join(fmt.Errorf("begin store pack %d: %w", no, err), f.Close(), durable.Remove(s.opt.FS, path))
 	}
-	s.bytes += pack.HeaderBytes
+	s.bytes.add(no, pack.HeaderBytes)
 	s.active[t] = newActive(no, f, func() error { return durable.SyncDir(s.opt.FS, s.dir) })
 	return nil
 }
@@ -242,8 +251,14 @@ func SyncAll(batches []Batch) error {
 	for _, t := range batches {
 		if !seen[t.a] {
 			seen[t.a] = true
-			all.Go(t.Sync)
+			all.Go(t.sync)
 		}
 	}
-	return all.Wait()
+	if err := all.Wait(); err != nil {
+		return err
+	}
+	for _, t := range batches {
+		t.s.Summaries.append(t.no, t.records)
+	}
+	return nil
 }

@@ -54,6 +54,8 @@ type Builder struct {
 	out       []byte   // encoded frames
 	frames    []*Frame // decoded frames, for the cache
 	refs      []Ref    // positions of the frames in out; Pack is unset
+	heads     [][]byte // for each frame, its encoded Head, or nil for a record
+	records   []byte   // the records, as frames of a summary
 	saved     int      // bytes saved by fast compression
 }
 
@@ -105,6 +107,7 @@ func (b *Builder) AddZeroes(slot uint64, mask uint16) {
 func (b *Builder) Record(payload []byte) {
 	b.cut()
 	b.append(TypePoint, payload)
+	b.heads, b.records = append(b.heads, nil), pack.AppendFrame(b.records, TypePoint, payload)
 	b.frames = append(b.frames, nil)
 }
 
@@ -124,6 +127,7 @@ func (b *Builder) cut() {
 	}
 	b.buf = b.head.append(b.buf[:0])
 	at := len(b.buf)
+	b.heads = append(b.heads, slices.Clone(b.buf))
 	typ, packed := uint8(TypeZstd), false
 	switch {
 	case len(b.data) == 0:
@@ -168,6 +172,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 // Reset discards everything that was added.
 func (b *Builder) Reset() {
 	clear(b.frames)
+	b.heads, b.records = b.heads[:0], nil
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]
 	b.head.Slots, b.head.Blocks, b.data, b.saved = nil, nil, b.data[:0], 0
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/durable"
@@ -115,6 +116,13 @@ func (o Owner) stamp(payload []byte) {
 	}
 }
 
+// head returns the encoded Head that the frame has in the store.
+func (f *BulkFrame) head(o Owner) []byte {
+	b := slices.Clone(f.payload[:len(f.payload)-len(f.body)])
+	o.stamp(b)
+	return b
+}
+
 // Link adds a verified bulk pack to the store without writing its content. link must create a hard link with the given path to a
 // durable file with that content. The name is not durable until Batch.Sync.
 func (s *Store) Link(k *Bulk, o Owner, link func(path string) error) (Batch, error) {
@@ -132,9 +140,14 @@ func (s *Store) Link(k *Bulk, o Owner, link func(path string) error) (Batch, err
 	last := &k.Frames[len(k.Frames)-1]
 	s.mu.Lock()
 	s.packs[no] = &info{bytes: int64(last.At + last.Len), pending: 1, finished: true, owner: o, created: time.Since(s.opened)}
-	s.bytes += s.packs[no].bytes
+	s.bytes.add(no, s.packs[no].bytes)
 	s.mu.Unlock()
 	s.passing.wrote(no)
+	var summary []byte
+	for i := range k.Frames {
+		summary = appendHeadFrame(summary, k.Frames[i].At, k.Frames[i].Len, k.Frames[i].head(o))
+	}
+	s.Summaries.append(no, summary)
 	return Batch{s: s, no: no, Loose: k.Loose}, nil
 }
 
@@ -165,6 +178,7 @@ func (b *Builder) AddBulk(f *BulkFrame, o Owner) {
 	b.cut()
 	b.buf = append(b.buf[:0], f.payload...)
 	o.stamp(b.buf)
+	b.heads = append(b.heads, f.head(o))
 	if f.typ == TypeLoose {
 		b.saved += SlotBytes - len(f.body)
 	}

@@ -14,4 +14,6 @@
 //
 // A Reference gives blocks of a frame a further address, so that identical content is stored once. The references to a local pack
 // are in a file beside it, and those to objects are in catalogues.
+//
+// A Summary, in another file beside the pack, repeats everything but the content of the blocks.
 package storepack

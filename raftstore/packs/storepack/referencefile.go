@@ -112,6 +112,7 @@ func (s *Store) AppendReferences(no uint32, end int64, l References) (int64, err
 	if err != nil {
 		return 0, fmt.Errorf("append to %s at %d: %w", referenceFileName(no), end, full(err))
 	}
+	s.Summaries.append(no, b)
 	return end + int64(len(b)), nil
 }
 
@@ -146,7 +147,7 @@ func (s *Store) prepareReferences(no uint32, at int64, n int) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.bytes += at + int64(n) - s.references[no]
+	s.bytes.add(no, at+int64(n)-s.references[no])
 	s.references[no] = at + int64(n)
 	return nil
 }
@@ -165,7 +166,7 @@ func (s *Store) deleteReferences(no uint32) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.bytes -= s.references[no]
+	s.bytes.add(no, -s.references[no])
 	delete(s.references, no)
 	return nil
 }

@@ -43,6 +43,7 @@ func TestSpecification(t *testing.T) {
 		"Shared":           Shared,
 
 		"TypeReference":              TypeReference,
+		"TypeHead":                   TypeHead,
 		"guardVersion":               guardVersion,
 		"catalogueVersionReferences": catalogueVersionReferences,
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -65,6 +66,9 @@ func (o *Options) fill() {
 
 // Store is a directory of store packs. Safe for concurrent use. Only one Store may be open on a directory.
 type Store struct {
+	Summaries Summaries
+	Missing   []uint32 // the packs of which Open found only the summary or the reference file
+
 	dir      string
 	opt      Options
 	cache    *cache
@@ -77,8 +81,8 @@ type Store struct {
 
 	mu         sync.Mutex
 	packs      map[uint32]*info
-	references map[uint32]int64      // sizes of the reference files
-	bytes      int64                 // total size of packs and references
+	references map[uint32]int64 // sizes of the reference files
+	bytes      byteCount
 	active     [temperatures]*active // if nil, the next Append starts a new pack
 	next       uint32
 	closed     bool
@@ -116,6 +120,7 @@ type info struct {
 func Open(dir string, opt Options) (*Store, error) {
 	opt.fill()
 	s := &Store{dir: dir, opt: opt, packs: map[uint32]*info{}, references: map[uint32]int64{}, next: 1, opened: time.Now(), cache: newCache(opt.CacheBytes)}
+	s.Summaries = Summaries{fs: opt.FS, dir: dir, log: opt.Logger}
 	s.files = newFiles(opt.FilesMax, s.open)
 	s.passing.drop, s.passing.dropped = s.uncache, map[uint32]bool{}
 	if opt.Remote != nil {
@@ -133,6 +138,8 @@ func Open(dir string, opt Options) (*Store, error) {
 			return nil, fmt.Errorf("store packs: %w", err)
 		}
 	}
+	missing := slices.DeleteFunc(s.Missing, func(no uint32) bool { return s.packs[no] != nil })
+	s.Missing = slices.Compact(slices.Sorted(slices.Values(missing)))
 	return s, nil
 }
 
@@ -147,6 +154,13 @@ func (s *Store) load(name string) error {
 		s.opt.Logger.Warn("store packs: ignoring a file that is not a pack", "file", path)
 		return nil
 	}
+	s.next = max(s.next, no+1)
+	if !strings.HasSuffix(name, suffix) {
+		s.Missing = append(s.Missing, no) // Open removes those that exist
+	}
+	if name == summaryFileName(no) {
+		return nil
+	}
 	stat, err := s.opt.FS.Stat(path)
 	if err != nil {
 		return err
@@ -156,8 +170,7 @@ func (s *Store) load(name string) error {
 	} else {
 		s.references[no] = stat.Size()
 	}
-	s.bytes += stat.Size()
-	s.next = max(s.next, no+1)
+	s.bytes.add(no, stat.Size())
 	return nil
 }
 
@@ -194,10 +207,19 @@ func fileName(no uint32, o Owner) string {
 
 func parseName(name string) (no uint32, o Owner, err error) {
 	_, _ = fmt.Sscanf(name, "%x-%x-%x", &no, &o.Volume, &o.Point) // the comparison detects all errors
-	if no == 0 || fileName(no, o) != name && referenceFileName(no) != name {
+	if no == 0 || fileName(no, o) != name && referenceFileName(no) != name && summaryFileName(no) != name {
 		return 0, Owner{}, fmt.Errorf("%q is not the name of a store pack", name)
 	}
 	return no, o, nil
+}
+
+// NumberOf returns the number of the pack to which a file of a store belongs, or 0.
+func NumberOf(name string) uint32 {
+	if name == guardName {
+		return 0
+	}
+	no, _, _ := parseName(name)
+	return no
 }
 
 // path returns the path of an existing pack. The caller must not hold s.mu.
@@ -210,6 +232,14 @@ func (s *Store) Skip(no uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next = max(s.next, no+1)
+}
+
+// NewMissing returns a number that no pack will get. Blocks whose content is lost are given a location in such a pack.
+func (s *Store) NewMissing() uint32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next++
+	return s.next - 1
 }
 
 // Packs returns the size of every pack in bytes.
@@ -249,7 +279,7 @@ func (s *Store) Size(no uint32) int64 {
 func (s *Store) Usage() (count int, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.packs), s.bytes
+	return len(s.packs), s.bytes.total
 }
 
 // Closed reports whether a pack is there, is not appended to any more, and no Append to it awaits Release.
@@ -270,11 +300,11 @@ func (s *Store) Delete(no uint32) (bool, error) {
 		return false, nil
 	}
 	if i != nil {
-		s.bytes -= i.bytes
+		s.bytes.add(no, -i.bytes)
 	}
 	delete(s.packs, no)
 	s.mu.Unlock()
-	err := s.deleteReferences(no)
+	err := errors.Join(durable.Remove(s.opt.FS, s.Summaries.path(no)), s.deleteReferences(no))
 	if i == nil {
 		return err == nil, err
 	}
@@ -290,7 +320,7 @@ func (s *Store) Delete(no uint32) (bool, error) {
 	if err != nil {
 		s.mu.Lock()
 		s.packs[no] = i // a later call retries the deletion
-		s.bytes += i.bytes
+		s.bytes.add(no, i.bytes)
 		s.mu.Unlock()
 		return false, fmt.Errorf("delete store pack %d: %w", no, err)
 	}

@@ -197,6 +197,19 @@ func showMissing(p *output.Printer, r appliance.IndexRebuilt) {
 	for _, l := range r.Left {
 		p.Line("left out: %s", l)
 	}
+	for _, l := range r.Lost {
+		p.Line("lost: volume %s: %d bytes at %d, in the points %v: %s", l.Volume, l.Length, l.Offset, l.Points, l.Error)
+	}
+	if r.LostOmitted > 0 {
+		p.Line("lost: %d more ranges", r.LostOmitted)
+	}
+	if len(r.Lost) > 0 {
+		p.Line("these points are kept, but reads of the lost ranges fail; to repair them from other copies once the node is running, run:")
+		p.Line("  weir scrub")
+	}
+	if r.Held != "" {
+		p.Line("the bucket keeps the omitted data until you delete its directory %s", r.Held)
+	}
 	if r.Kept != "" {
 		p.Line("the omitted data is kept: %s has the old store packs; if you miss no point, remove it to free the space", r.Kept)
 	}
@@ -211,9 +224,10 @@ func recoverCommand() *cobra.Command {
 		Long: "Use this when the cluster's Raft state is lost: with the majority of the nodes, with the Raft directory of the only node,\n" +
 			"or with all nodes. After the loss of a majority, run it with --force on a remaining node, which keeps its recovery points\n" +
 			"and snapshot names.\n\n" +
-			"Each recovery point is checked against its state hash. The bucket has the recovery points up to a few minutes before the\n" +
-			"loss, and packs in the data directory add later ones. No pack is deleted. Never start another node of the old cluster\n" +
-			"again; empty its data directory, and join it as a new node.\n\n" +
+			"An intact index is kept. So is a recovery point that has lost blocks, whose ranges are listed. If a retained point would be\n" +
+			"dropped, the command stops and changes nothing, unless you add --accept-loss.\n\n" +
+			"The bucket has the recovery points up to a few minutes before the loss, and packs in the data directory add later ones.\n" +
+			"Never start another node of the old cluster again; empty its data directory, and join it as a new node.\n\n" +
 			"On a computer without the old data directory, also give --name, and --cluster with the UUID under which the bucket stores\n" +
 			"the packs. The node then gets a new authority, so the gateways need new certificates.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -235,6 +249,7 @@ func recoverCommand() *cobra.Command {
 	p.StringVar(&how.Cluster, "cluster", "", "`UUID` of the cluster, if the data directory has no certificates")
 	p.StringVar(&how.Name, "name", "", "name of the node, if the data directory has no certificates")
 	p.BoolVar(&how.Aside, "force", false, "recover even if the Raft directory exists; it is kept as raft.before")
+	p.BoolVar(&how.AcceptLoss, "accept-loss", false, "drop the retained points that cannot be recovered; their remaining data is kept")
 	p.BoolVar(&asJSON, "json", false, "print JSON")
 	c.MarkFlagsRequiredTogether("cluster", "name")
 	return c
@@ -263,6 +278,9 @@ func showRecovered(p *output.Printer, r appliance.Recovered) {
 	}
 	if len(r.Groups) == 0 {
 		p.Line("no point is left")
+	}
+	for _, d := range r.Dropped {
+		p.Line("dropped: %s", d)
 	}
 	showMissing(p, r.IndexRebuilt)
 	p.Line("other nodes of the old cluster can still join; once this node is running, revoke each one that is lost:")

@@ -136,6 +136,12 @@ func candidatesOf(o BucketObject, c *storepack.Catalogue, pinned map[uint32]bool
 // index redirects the group's entries to the object wherever the object contains the same block.
 func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) error {
 	c, err := x.objects.catalogue(ctx, o)
+	if store.IsDamage(err) { // no entry is moved to a damaged object, but those that a rebuild has written may still read parts of it
+		x.s.DamagedPacks.Note(o.Pack, err)
+		if second, err := catalogueCopy(ctx, x.objects, o); err == nil {
+			return x.finish(o, second.Nonce)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -164,10 +170,14 @@ func (x *Indexer) index(ctx context.Context, g *group.Group, o BucketObject) err
 	if err := x.account(o, c, pinned); err != nil {
 		return err
 	}
-	if err := x.s.Index.Objects.PutIndexed(o.Pack, c.Nonce); err != nil {
+	return x.finish(o, c.Nonce)
+}
+
+func (x *Indexer) finish(o BucketObject, nonce storepack.Nonce) error {
+	if err := x.s.Index.Objects.PutIndexed(o.Pack, nonce); err != nil {
 		return err
 	}
-	x.objects.noteIndexed(o, c.Nonce)
+	x.objects.noteIndexed(o, nonce)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
+	"github.com/weirstor/weir/raftstore/replica/internal/store"
 )
 
 // syncKeys imports all data keys from the bucket into the node's key ring, once after Open. Keys that the current wrapping key
@@ -170,6 +171,9 @@ func (h *Objects) Nonce(no uint32) (storepack.Nonce, error) {
 		return nonce, err
 	}
 	c, err := h.catalogue(h.s.Ctx, o)
+	if store.IsDamage(err) {
+		c, err = catalogueCopy(h.s.Ctx, h, o)
+	}
 	if err != nil {
 		return nonce, err
 	}

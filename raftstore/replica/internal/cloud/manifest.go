@@ -235,7 +235,7 @@ func (t *ManifestWriter) write(ctx context.Context, g *group.Group, upTo uint64)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := h.s.Index.WriteManifest(w, g.ID(), upTo)
+	objects, err := h.s.Index.WriteManifest(w, g.ID(), upTo, h.s.DamagedPacks.IsLost)
 	if err == nil {
 		err = h.addManifestObjects(g.ID(), objects)
 	}

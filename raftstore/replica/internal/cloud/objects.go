@@ -32,6 +32,11 @@ type Bucket interface {
 	SetCached(id pack.ID, off uint32, content []byte)
 	// Check downloads an object and compares its hash with its name.
 	Check(ctx context.Context, id pack.ID, size uint32) error
+	// PutCatalogue and Catalogue write and read the second copy of an object's catalogue.
+	PutCatalogue(ctx context.Context, id pack.ID, content []byte) error
+	Catalogue(ctx context.Context, id pack.ID) ([]byte, error)
+	// Sizes lists the objects and the copies of their catalogues.
+	Sizes(ctx context.Context) (map[pack.ID]bucket.Sizes, error)
 	// Keys, Key and PutKey list, read and write the wrapped data keys that encrypt the objects. With fresh, PutKey does not
 	// overwrite an existing key.
 	Keys(ctx context.Context) ([]keys.ID, error)
@@ -245,11 +250,12 @@ func (h *Objects) Pin(no uint32) bool {
 	return true
 }
 
-// pinLive is like Pin, but also requires that the group may refer to the object, and that the object has live blocks. The node then
-// cannot have confirmed the object's deletion, even if it is replaying the Raft log and does not know yet that the object is condemned.
+// pinLive is like Pin, but also requires that the group may refer to the object, and that the object has no known damage and
+// has live blocks. The node then cannot have confirmed the object's deletion, even if it is replaying the Raft log and
+// does not know yet that the object is condemned.
 func (h *Objects) pinLive(g ident.GroupID, no uint32) (BucketObject, bool) {
 	o, err := h.Find(no)
-	return o, err == nil && h.mayShare(g, o.Group) && h.s.Index.Packs.Usage(no).Live > 0 && h.Pin(no)
+	return o, err == nil && h.mayShare(g, o.Group) && h.s.Index.Packs.Usage(no).Live > 0 && !h.s.DamagedPacks.Has(no) && h.Pin(no)
 }
 
 func (h *Objects) mayShare(a, b ident.GroupID) bool {

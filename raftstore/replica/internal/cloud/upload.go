@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/bucket"
-	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target/backoff"
@@ -30,9 +28,12 @@ type Uploader struct {
 	objects  *Objects
 	groups   *group.Table
 	deleter  PackDeleter
-	seen     map[uint32]time.Time              // when each pack was first seen
-	groupsIn map[uint32]map[ident.GroupID]bool // the groups that have blocks in each closed pack
-	tried    map[uint32]int64                  // live block counts of objects that a rewrite could not empty
+	seen     map[uint32]time.Time       // when each recent pack was first seen
+	groupsIn map[uint32][]ident.GroupID // the groups that have blocks in each of those that is closed
+	tried    map[uint32]int64           // live block counts of objects that a rewrite could not empty
+
+	began      time.Time // of the first round
+	converting bool      // the last round has uploaded inherited packs, so the next follows at once
 
 	triedForeign map[reference]int64               // live block counts of other groups' objects when their search was queued
 	referenced   map[ident.GroupID]map[uint32]bool // objects that are to be emptied, by the group whose entries must be searched for them
@@ -42,7 +43,7 @@ type Uploader struct {
 // NewUploader returns an Uploader for the groups in the table.
 func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
 	return &Uploader{objects: h, groups: groups, deleter: deleter, referenced: map[ident.GroupID]map[uint32]bool{},
-		seen: map[uint32]time.Time{}, groupsIn: map[uint32]map[ident.GroupID]bool{}, tried: map[uint32]int64{}}
+		seen: map[uint32]time.Time{}, groupsIn: map[uint32][]ident.GroupID{}, tried: map[uint32]int64{}}
 }
 
 // Run uploads blocks and writes manifests until the store is closed.
@@ -50,7 +51,7 @@ func (u *Uploader) Run() {
 	s := u.objects.s
 	s.LowerPriority()
 	t := NewManifestWriter(u.objects, u.groups, u.deleter)
-	for backoff.Sleep(s.Ctx, min(u.objects.uploadAfter/2, uploadPollMax)) == nil {
+	for u.converting || backoff.Sleep(s.Ctx, min(u.objects.uploadAfter/2, uploadPollMax)) == nil {
 		err := errors.Join(u.Round(s.Ctx, time.Now()), u.RewriteSparse(s.Ctx))
 		manifestErr := t.round(s.Ctx, time.Now())
 		if s.Ctx.Err() != nil {
@@ -61,92 +62,87 @@ func (u *Uploader) Run() {
 	}
 }
 
-// Round closes the packs that have waited long enough, and uploads the blocks that are due.
+// Round closes the packs that have waited long enough, and uploads the blocks that are due. It then uploads one batch of the packs
+// from before the node had a bucket, so that new points never wait for more than that.
 func (u *Uploader) Round(ctx context.Context, now time.Time) error {
-	s := u.objects.s
+	u.converting = false
 	if err := u.objects.syncKeys(ctx); err != nil {
 		return err
 	}
-	there := s.PackStore.Packs()
-	var errs []error
-	for no := range there {
-		if _, known := u.seen[no]; !known {
-			u.seen[no] = now
+	recent := u.objects.s.PackStore.Recent()
+	err := u.track(recent, now)
+	b := batch{u: u, now: now}
+	for _, no := range recent {
+		if u.anyDue(no, now) {
+			b.add(no, u.seen[no])
 		}
+		if b.full() && !b.upload(ctx) {
+			return errors.Join(err, b.err)
+		}
+	}
+	if b.upload(ctx) {
+		u.uploadInherited(ctx, &b)
+	}
+	return errors.Join(err, b.err)
+}
+
+// track notes when the recent packs have appeared, closes the open one if it has waited long enough, and deletes the dead ones.
+func (u *Uploader) track(recent []uint32, now time.Time) (err error) {
+	s := u.objects.s
+	u.began = cmp.Or(u.began, now)
+	for _, no := range recent {
+		u.seen[no] = cmp.Or(u.seen[no], now)
 		if !s.PackStore.Closed(no) && now.Sub(u.seen[no]) >= u.objects.uploadAfter {
-			errs = append(errs, s.PackStore.FinishPack())
+			err = errors.Join(err, s.PackStore.FinishPack())
 		}
 		if s.PackStore.Closed(no) && s.Index.Packs.Usage(no).Live == 0 {
 			s.Index.Packs.PutDead(no) // its blocks may have died while it was still open
 		}
 	}
-	errs = append(errs, u.deleter.DeleteDead())
 	for no := range u.seen {
-		if _, ok := there[no]; !ok {
+		if _, there := slices.BinarySearch(recent, no); !there {
 			delete(u.seen, no)
 			delete(u.groupsIn, no)
 		}
 	}
-	groups, err := u.due(now)
-	errs = append(errs, err)
-	for id, frames := range groups {
-		if err := u.uploadFrames(ctx, id, frames); err != nil {
-			errs = append(errs, fmt.Errorf("group %s: %w", id, err))
-			if errors.Is(err, storepack.ErrUnreachable) || errors.Is(err, bucket.ErrUnavailable) || ctx.Err() != nil {
-				break // the other groups would only run into the same timeout
-			}
-		}
-	}
-	return errors.Join(errs...)
+	return errors.Join(err, u.deleter.DeleteDead())
 }
 
-// due returns, by group, the frames of closed packs that it is this node's turn to upload.
-func (u *Uploader) due(now time.Time) (map[ident.GroupID][]store.Frame, error) {
+// uploadInherited uploads one batch of inherited packs. It starts at a random one, so that the replicas share the work instead of
+// uploading the same blocks, and so that packs which cannot be emptied do not hold up the others.
+func (u *Uploader) uploadInherited(ctx context.Context, b *batch) {
 	s := u.objects.s
-	var o *store.Owners
-	out := map[ident.GroupID][]store.Frame{}
-	var errs []error
-	for no := range s.PackStore.Packs() {
-		if !s.PackStore.Closed(no) || s.Index.Packs.Usage(no).Live == 0 || !u.anyDue(no, now) {
-			continue
-		}
-		if o == nil {
-			var err error
-			if o, err = s.Owners(); err != nil {
-				return nil, err
-			}
-		}
-		frames, bad, err := o.Survey(no)
-		errs = append(errs, bad)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		u.groupsIn[no] = map[ident.GroupID]bool{}
-		for id, list := range frames {
-			u.groupsIn[no][id] = true
-			if u.isDue(id, no, now) {
-				out[id] = append(out[id], list...)
-			}
-		}
+	last, bytes := s.PackStore.Inherited()
+	if bytes == 0 {
+		return
 	}
-	return out, errors.Join(errs...)
+	before := map[uint32]int64{}
+	for i, start := uint32(0), rand.N(last); i < last && !b.full(); i++ {
+		no := (start+i)%last + 1
+		if !s.PackStore.Closed(no) {
+			continue
+		}
+		if before[no] = s.Index.Packs.Usage(no).Live; before[no] == 0 {
+			s.Index.Packs.PutDead(no)
+		}
+		b.add(no, u.began)
+	}
+	b.upload(ctx)
+	for no, live := range before {
+		u.converting = u.converting || s.Index.Packs.Usage(no).Live < live
+	}
 }
 
-func (u *Uploader) isDue(id ident.GroupID, no uint32, now time.Time) bool {
+// isDue reports whether it is this node's turn to upload blocks of a group that have waited for the given time.
+func (u *Uploader) isDue(id ident.GroupID, waited time.Duration) bool {
 	rank := u.objects.bucket.Rank(id)
-	return rank >= 0 && now.Sub(u.seen[no]) >= time.Duration(rank*rankPatience)*u.objects.uploadAfter
+	return rank >= 0 && waited >= time.Duration(rank*rankPatience)*u.objects.uploadAfter
 }
 
-// anyDue reports whether a pack may have frames that are due.
+// anyDue reports whether a recent pack may have frames that are due.
 func (u *Uploader) anyDue(no uint32, now time.Time) bool {
 	groups, known := u.groupsIn[no]
-	for id := range groups {
-		if u.isDue(id, no, now) {
-			return true
-		}
-	}
-	return !known
+	return !known || slices.ContainsFunc(groups, func(id ident.GroupID) bool { return u.isDue(id, now.Sub(u.seen[no])) })
 }
 
 // uploadFrames uploads the live blocks of a group's frames as a series of objects. It skips unreadable frames, so that they do
@@ -186,6 +182,9 @@ func (u *Uploader) upload(ctx context.Context, id ident.GroupID, o *newObject) (
 		}
 	}
 	if o.ID, err = h.bucket.Put(ctx, o.content); err != nil {
+		return err
+	}
+	if err := h.bucket.PutCatalogue(ctx, o.ID, o.content[o.Catalogue:]); err != nil {
 		return err
 	}
 	h.cacheCatalogue(o.ID, o.catalogue)

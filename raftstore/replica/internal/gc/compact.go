@@ -133,9 +133,10 @@ const pauseMax = 5 * time.Second
 // victims lists the packs to compact, those with the fewest live blocks first.
 func (c *Compactor) victims() []uint32 {
 	usage := c.s.Index.Packs.Sparse()
+	inherited, _ := c.s.PackStore.Inherited() // the upload empties these; a rewrite would turn their blocks into backlog
 	var out []uint32
 	for no, u := range usage {
-		if !c.s.PackStore.Closed(no) {
+		if no <= inherited || !c.s.PackStore.Closed(no) {
 			continue
 		}
 		if live, tried := c.stuck[no]; !tried || live != u.Live {

@@ -198,9 +198,14 @@ func (d *Deleter) EndLingering(before time.Time) {
 	}
 }
 
-// LingeringBytes returns the size of the dead packs whose deletion is delayed.
-func (d *Deleter) LingeringBytes() int64 {
+// LingeringBytes returns the size of the dead packs above the given number whose deletion is delayed.
+func (d *Deleter) LingeringBytes(above uint32) (sum int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.lingering.sum
+	for no, bytes := range d.lingering.bytes {
+		if no > above {
+			sum += bytes
+		}
+	}
+	return sum
 }

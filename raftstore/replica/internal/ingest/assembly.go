@@ -41,6 +41,7 @@ type assembly struct {
 	bytes   int64        // memory taken by changed blocks
 
 	locator    *cloud.Locator // finds blocks that are already in the bucket; may be nil
+	lost       lostBlocks
 	lane       group.Lane
 	changes    int64       // total size of the chunks so far
 	pool       *workerPool // nil in the small lane
@@ -71,7 +72,7 @@ type newVolume struct {
 type newBlock struct {
 	data   *[leaf.BlockSize]byte // nil for a zero block
 	class  classify.Class
-	remote *index.Block // if not nil, the block's location in the bucket; data is then nil
+	remote *index.Block // if not nil, the block's location in the bucket or in a missing pack; data is then nil
 }
 
 // newAssembly starts to ingest a point on top of base. newest is the group's newest point.

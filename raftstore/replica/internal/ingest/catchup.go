@@ -142,7 +142,7 @@ func (a *assembly) referenceBucket(v *newVolume, first uint64, theirs, mine []le
 	return found, a.flushIfFull()
 }
 
-// put sets block i to a location in the bucket.
+// put sets block i to a location in the bucket, or in a missing pack.
 func (a *assembly) put(v *newVolume, i uint64, at index.Block) {
 	if b := v.blocks[i]; b != nil {
 		a.release(b)

@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"golang.org/x/sync/errgroup"
@@ -45,6 +46,7 @@ type call struct {
 	leaves  []leaf.Leaf // as reported by the peer
 	classes classList   // of a range that includes the blocks
 	content []byte
+	lost    bool // no peer can read all of the blocks, and content is nil
 }
 
 // ask sends the pending requests concurrently, and returns them with their results.
@@ -159,7 +161,11 @@ func (c *comparison) localLeaves(first uint64, n int) ([]leaf.Leaf, error) {
 func (c *comparison) readRuns(ctx context.Context) error {
 	calls, err := c.runs.ask(ctx, c.read)
 	for i := 0; i < len(calls) && err == nil; i++ {
-		err = c.emit(&calls[i])
+		if calls[i].lost {
+			err = c.copyAroundLoss(ctx, &calls[i])
+		} else {
+			err = c.emit(&calls[i])
+		}
 	}
 	return err
 }
@@ -181,6 +187,9 @@ func (c *comparison) read(ctx context.Context, k *call) error {
 	off := int64(k.first) * leaf.BlockSize
 	n := min(int64(k.count)*leaf.BlockSize, c.v.size-off)
 	b, err := c.a.opt.Peer.ReadPoint(ctx, c.a.point, c.v.id, off, int(n))
+	if k.lost = errors.Is(err, store.ErrNoGoodCopy); k.lost {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

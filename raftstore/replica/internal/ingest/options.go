@@ -46,7 +46,8 @@ type FetchFunc func(ctx context.Context, group ident.GroupID, id pack.ID) ([]byt
 // Peer reads points from the other replicas of the point's group. Its methods return store.ErrNoReplica if all replicas have
 // answered that they do not store the point. It must be safe for concurrent use.
 type Peer interface {
-	// ReadPoint returns n bytes of the volume at off; the caller owns them.
+	// ReadPoint returns n bytes of the volume at off; the caller owns them. It returns store.ErrNoGoodCopy if all replicas have
+	// answered, and those with the point have lost a part of the range.
 	ReadPoint(ctx context.Context, p ident.Point, v ident.VolumeID, off int64, n int) ([]byte, error)
 	// Leaves returns the leaves of count blocks starting at first.
 	Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)

@@ -202,7 +202,7 @@ func (a *assembly) verify() error {
 
 // commit makes the point durable and visible in the index. It gives up the turn t before it waits for the sync.
 func (a *assembly) commit(t *turn) (*store.Point, error) {
-	if err := a.storePoison(); err != nil {
+	if err := errors.Join(a.storePoison(), a.s.AddReferences(a.lost.references)); err != nil {
 		return nil, errors.Join(err, a.abort())
 	}
 	if a.linked { // the point's record must be in a pack with a higher number than its content
@@ -231,6 +231,7 @@ func (a *assembly) commit(t *turn) (*store.Point, error) {
 	}
 	if err = a.intake.Commit(p); err == nil {
 		a.publishPoison(p)
+		a.reportLost()
 		err = a.s.Index.Packs.Register(batch.Pack())
 	}
 	a.end()

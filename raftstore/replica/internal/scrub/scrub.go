@@ -76,9 +76,7 @@ type Options struct {
 
 // Scrub checks all stored data, repairs what it can and reports the rest.
 func (s *Scrubber) Scrub(ctx context.Context, opt Options) (Report, error) {
-	k := &pass{s: s.s, groups: s.groups, bucket: s.bucket, ctx: ctx, local: opt.Local, findable: map[uint32]map[storepack.Ref]bool{},
-		limiter: ratelimit.New(opt.BytesPerSecond), bad: s.s.DamagedPacks.All(), ends: map[uint32]uint32{}, unresolved: map[uint32]bool{},
-		unusable: map[uint32]error{}, known: map[storepack.Ref]error{}}
+	k := s.newPass(ctx, opt)
 	if err := k.readPacks(opt); err != nil {
 		return k.report, err
 	}
@@ -102,21 +100,28 @@ func (s *Scrubber) Scrub(ctx context.Context, opt Options) (Report, error) {
 	return k.report, k.incomplete
 }
 
+func (s *Scrubber) newPass(ctx context.Context, opt Options) *pass {
+	return &pass{s: s.s, groups: s.groups, bucket: s.bucket, ctx: ctx, local: opt.Local, findable: map[uint32]map[storepack.Ref]bool{},
+		limiter: ratelimit.New(opt.BytesPerSecond), bad: s.s.DamagedPacks.All(), ends: map[uint32]uint32{}, unresolved: map[uint32]bool{},
+		unusable: map[uint32]error{}, known: map[storepack.Ref]error{}}
+}
+
 // pass is the state of one scrub or repair.
 type pass struct {
-	s       *store.Store
-	groups  *group.Table
-	bucket  *cloud.Objects // nil if there is no bucket
-	ctx     context.Context
-	local   bool // read only the objects in the bucket that are known to be damaged
-	offered bool // the content for repairs comes from a source that the source site can change
-	limiter ratelimit.Limiter
-	bad     map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
-	known   map[storepack.Ref]error // results of reading single frames of damaged packs
-	ends    map[uint32]uint32       // for each local pack that was read, the end of its last frame
-	found   []suspect
-	repairs repairQueue
-	report  Report
+	s         *store.Store
+	groups    *group.Table
+	bucket    *cloud.Objects // nil if there is no bucket
+	ctx       context.Context
+	local     bool // read only the objects in the bucket that are known to be damaged
+	offered   bool // the content for repairs comes from a source that the source site can change
+	listsOnly bool // nothing is repaired, so a readable frame behind a destroyed header does not count
+	limiter   ratelimit.Limiter
+	bad       map[uint32]bool         // for each pack that was read, whether any part is damaged, referenced or not
+	known     map[storepack.Ref]error // results of reading single frames of damaged packs
+	ends      map[uint32]uint32       // for each local pack that was read, the end of its last frame
+	found     []suspect
+	repairs   repairQueue
+	report    Report
 
 	unusable   map[uint32]error                  // objects with a damaged catalogue; even their readable blocks are stored again
 	findable   map[uint32]map[storepack.Ref]bool // for each damaged local pack, the frames that a rebuild of the index would find
@@ -153,20 +158,32 @@ func (k *pass) readPacks(opt Options) error {
 }
 
 func (k *pass) readPack(no uint32, bytes int64) error {
-	if _, err := k.s.References(k.ctx, no); err != nil {
+	references, err := k.s.References(k.ctx, no)
+	if err != nil {
 		k.s.Opt.Logger.Error("scrub: cannot check or restore a reference file", "pack", no, "err", err)
 	}
 	if err := k.limiter.Wait(k.ctx, bytes); err != nil {
 		return err
 	}
-	err := k.s.PackStore.Scan(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
+	summary := storepack.Summary{References: references}
+	err = k.s.PackStore.Scan(no, func(ref storepack.Ref, typ uint8, payload []byte) error {
 		k.ends[no] = ref.At + ref.Len
 		if typ == storepack.TypePoint {
+			summary.Records = append(summary.Records, payload)
 			return nil
 		}
-		_, err := storepack.DecodeFrame(typ, payload)
+		f, err := storepack.DecodeFrame(typ, payload)
+		if err == nil {
+			summary.Frames = append(summary.Frames, storepack.FrameAt{At: ref.At, Len: ref.Len, Head: f.Head})
+		}
 		return err
 	})
+	if packs := k.s.PackStore; packs.Closed(no) && packs.Pin(no) {
+		if err := packs.Summaries.Repair(no, &summary); err != nil {
+			k.s.Opt.Logger.Error("scrub: cannot check or restore the summary of a pack", "pack", no, "err", err)
+		}
+		packs.Unpin(no)
+	}
 	if k.keyMissing(err) {
 		k.ends[no], err = math.MaxUint32, nil
 	}
@@ -292,7 +309,7 @@ func (k *pass) read(b *index.Block) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if found := k.findable[b.Loc.Pack]; found != nil && !found[b.Loc.Ref] {
+	if found := k.findable[b.Loc.Pack]; found != nil && !found[b.Loc.Ref] && !k.listsOnly {
 		return nil, fmt.Errorf("%w: pack %d at %d: %w", storepack.ErrDamaged, b.Loc.Pack, b.Loc.At, errHidden)
 	}
 	return store.FrameBlock(f, b)
@@ -436,7 +453,7 @@ func scrubVolumes(s *store.Store) (map[uint32]*scrubVolume, error) {
 }
 
 // readObjects downloads every object that this node's index refers to, and checks it against its name. A local scrub assumes that
-// the objects without known damage are intact.
+// an object without known damage is intact if the bucket lists it with its size.
 func (k *pass) readObjects() error {
 	h := k.bucket
 	if h == nil {
@@ -445,8 +462,13 @@ func (k *pass) readObjects() error {
 	if err := h.RepairKeys(k.ctx); err != nil {
 		k.s.Opt.Logger.Error("scrub: the data keys in the bucket could not be checked", "err", err)
 	}
-	for _, no := range h.Numbers() {
-		if k.local && !k.bad[no] {
+	numbers := h.Numbers()
+	unlisted, err := h.Audit(k.ctx, numbers, !k.local)
+	if err != nil {
+		k.s.Opt.Logger.Error("scrub: the list of objects in the bucket could not be checked", "err", err)
+	}
+	for _, no := range numbers {
+		if k.local && !k.bad[no] && !unlisted[no] {
 			k.bad[no] = false
 			continue
 		}

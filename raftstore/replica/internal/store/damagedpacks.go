@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
@@ -92,4 +93,20 @@ func (d *DamagedPacks) All() map[uint32]bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return maps.Clone(d.packs)
+}
+
+// Has reports whether a pack is in the set.
+func (d *DamagedPacks) Has(no uint32) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.packs[no]
+}
+
+// IsLost reports whether a block is in a pack with known damage, and its frame cannot be read.
+func (d *DamagedPacks) IsLost(k *index.Block) bool {
+	if !d.Has(k.Loc.Pack) {
+		return false
+	}
+	_, err := d.s.PackStore.ReadUncached(k.Loc.Ref)
+	return IsDamage(err) && d.s.Index.Packs.Usage(k.Loc.Pack).Live > 0 // otherwise the block has just been moved
 }

@@ -15,6 +15,7 @@ import (
 var (
 	ErrNotIngested = errkind.NotHere.Errorf("point is not stored by this node")
 	ErrNoReplica   = errkind.NotHere.Errorf("no other replica stores the point")
+	ErrNoGoodCopy  = errors.New("no other replica can read the range")
 	ErrNoVolume    = errkind.NotFound.Errorf("volume is not part of the point")
 	ErrNoDisk      = errkind.NotFound.Errorf("no such disk on this node")
 	ErrMismatch    = errkind.Damaged.Errorf("content does not have the state hash of its commit")

@@ -27,52 +27,110 @@ const OldStoreDir = "store.before"
 // RebuiltIndexDir names a rebuilt index that is durable and is about to replace the current one.
 const RebuiltIndexDir = "index.made"
 
+// newIndexDir names the directory in which an index is rebuilt.
+const newIndexDir = "index.new"
+
 // RebuildIndex implements replica.RebuildIndex, which documents the contract.
 func RebuildIndex(ctx context.Context, opt Options, pasts []index.Manifest, again bool, report func(done, of int64)) (index.Rebuilt, error) {
-	fs := opt.FS
-	path := func(name string) string { return fs.PathJoin(opt.Dir, name) }
-	if _, err := fs.Stat(path("store")); err != nil && len(pasts) == 0 {
-		return index.Rebuilt{}, fmt.Errorf("rebuild the snapshot index: no store packs: %w", err)
+	r := &Rebuild{opt: opt}
+	if HasKeptPacks(opt) && !again {
+		return r.Rebuilt, fmt.Errorf("rebuild the snapshot index: %s contains store packs that an earlier rebuild has kept: "+
+			"move it elsewhere, or remove it if no point is missing", r.path(OldStoreDir))
 	}
-	_, err := fs.Stat(path(OldStoreDir))
-	kept := err == nil
-	if kept && !again {
-		return index.Rebuilt{}, fmt.Errorf("rebuild the snapshot index: %s contains store packs that an earlier rebuild has kept: "+
-			"move it elsewhere, or remove it if no point is missing", path(OldStoreDir))
+	err := r.build(ctx, pasts, report)
+	if err == nil {
+		err = r.Install(false)
 	}
-	store, err := storepack.Open(path("store"), storepack.Options{FS: fs, Keys: opt.Keys, Logger: opt.Logger})
+	return r.Rebuilt, err
+}
+
+// Rebuild is a rebuilt index that has not replaced the node's index yet.
+type Rebuild struct {
+	index.Rebuilt
+	Contents *index.Contents
+
+	opt    Options
+	linked []string // see linkKeptPacks
+}
+
+// PrepareRebuild implements replica.PrepareRebuild, which documents the contract.
+func PrepareRebuild(ctx context.Context, opt Options, pasts []index.Manifest, report func(done, of int64)) (_ *Rebuild, err error) {
+	r := &Rebuild{opt: opt}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, r.Discard())
+		}
+	}()
+	if HasKeptPacks(opt) {
+		if r.linked, err = linkKeptPacks(opt.FS, opt.Dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.build(ctx, pasts, report); err != nil {
+		return nil, err
+	}
+	db, err := index.Open(r.path(newIndexDir), index.Options{FS: opt.FS, Logger: opt.Logger})
 	if err != nil {
-		return index.Rebuilt{}, err
+		return nil, err
 	}
-	err = errors.Join(fs.RemoveAll(path("index.new")), replaceIndex(fs, opt.Dir)) // clean up after an interrupted call
+	r.Contents, err = db.Contents()
+	return r, errors.Join(err, db.Close())
+}
+
+func (r *Rebuild) path(name string) string { return r.opt.FS.PathJoin(r.opt.Dir, name) }
+
+func (r *Rebuild) build(ctx context.Context, pasts []index.Manifest, report func(done, of int64)) error {
+	fs := r.opt.FS
+	if _, err := fs.Stat(r.path("store")); err != nil && len(pasts) == 0 {
+		return fmt.Errorf("rebuild the snapshot index: no store packs: %w", err)
+	}
+	store, err := storepack.Open(r.path("store"), storepack.Options{FS: fs, Keys: r.opt.Keys, Logger: r.opt.Logger})
+	if err != nil {
+		return err
+	}
+	err = errors.Join(fs.RemoveAll(r.path(newIndexDir)), replaceIndex(fs, r.opt.Dir)) // clean up after an interrupted call
 	if err == nil {
 		err = store.SyncFound() // the new index may refer to anything in the packs
 	}
-	var out index.Rebuilt
 	if err == nil {
-		out, err = index.Rebuild(ctx, path("index.new"), store, pasts, index.Options{FS: fs, Logger: opt.Logger}, statesOf, report)
+		r.Rebuilt, err = index.Rebuild(ctx, r.path(newIndexDir), store, pasts, index.Options{FS: fs, Logger: r.opt.Logger}, statesOf, report)
 	}
 	if err = errors.Join(err, store.Close()); err != nil {
-		return out, fmt.Errorf("rebuild the snapshot index: %w", err)
+		return fmt.Errorf("rebuild the snapshot index: %w", err)
 	}
-	if len(out.Left)+len(out.Damaged) > 0 {
-		if err := keepStore(fs, opt.Dir); err != nil {
-			return out, fmt.Errorf("rebuild the snapshot index: keep the store packs: %w", err)
+	return nil
+}
+
+// Install replaces the node's index. It keeps the packs in OldStoreDir if keepPacks is set, or if anything was damaged or left out.
+func (r *Rebuild) Install(keepPacks bool) error {
+	fs, dir := r.opt.FS, r.opt.Dir
+	if keepPacks || len(r.Left)+len(r.Damaged) > 0 {
+		if err := keepStore(fs, dir); err != nil {
+			return fmt.Errorf("rebuild the snapshot index: keep the store packs: %w", err)
 		}
-		kept = true
 	}
-	out.Kept = kept
-	err = fs.Rename(path("index.new"), path(RebuiltIndexDir))
+	r.Kept, r.linked = HasKeptPacks(r.opt), nil
+	err := fs.Rename(r.path(newIndexDir), r.path(RebuiltIndexDir))
 	if err == nil {
-		err = durable.SyncDir(fs, opt.Dir)
+		err = durable.SyncDir(fs, dir)
 	}
 	if err == nil {
-		err = replaceIndex(fs, opt.Dir)
+		err = replaceIndex(fs, dir)
 	}
 	if err != nil {
-		return out, fmt.Errorf("rebuild the snapshot index: %w", err)
+		return fmt.Errorf("rebuild the snapshot index: %w", err)
 	}
-	return out, nil
+	return nil
+}
+
+// Discard undoes PrepareRebuild. It has no effect after Install.
+func (r *Rebuild) Discard() error {
+	err := r.opt.FS.RemoveAll(r.path(newIndexDir))
+	for _, path := range r.linked {
+		err = errors.Join(err, durable.Remove(r.opt.FS, path))
+	}
+	r.linked = nil
+	return err
 }
 
 // replaceIndex moves a rebuilt index into place, if there is one. After a crash at any step, the next call completes the move.
@@ -97,51 +155,6 @@ func ignoreAbsent(err error) error {
 		return nil
 	}
 	return err
-}
-
-// keepStore links all store packs below dir into OldStoreDir. The links are durable on return.
-func keepStore(fs vfs.FS, dir string) error {
-	from, made, to := fs.PathJoin(dir, "store"), fs.PathJoin(dir, "store.new"), fs.PathJoin(dir, OldStoreDir)
-	names, err := fs.List(from)
-	if err == nil {
-		err = fs.RemoveAll(made) // left by an interrupted call
-	}
-	if err == nil {
-		err = durable.MkdirAll(fs, made)
-	}
-	for _, name := range names {
-		if err != nil {
-			return err
-		}
-		err = fs.Link(fs.PathJoin(from, name), fs.PathJoin(made, name))
-	}
-	if err == nil {
-		err = durable.SyncDir(fs, made)
-	}
-	if err == nil {
-		err = numberAside(fs, to)
-	}
-	if err == nil {
-		err = fs.Rename(made, to)
-	}
-	if err != nil {
-		return err
-	}
-	return durable.SyncDir(fs, dir)
-}
-
-// numberAside renames a directory, if it exists, by appending the first unused number. It must not be deleted, because the packs
-// that an earlier attempt kept may be the only copy of some points.
-func numberAside(fs vfs.FS, dir string) error {
-	if _, err := fs.Stat(dir); err != nil {
-		return ignoreAbsent(err)
-	}
-	for i := 2; ; i++ {
-		name := fmt.Sprintf("%s.%d", dir, i)
-		if _, err := fs.Stat(name); err != nil {
-			return errors.Join(ignoreAbsent(err), fs.Rename(dir, name))
-		}
-	}
 }
 
 // statesOf returns the state hashes of the volumes in a point's commit.

@@ -13,9 +13,6 @@ import (
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
-// endUnknown is the recorded end of a reference file that must be written again. No file is that long, so it counts as damaged.
-const endUnknown = math.MaxInt32
-
 // AddReferences durably records references to local packs. It must precede the change of their index entries. The caller keeps the
 // packs from being deleted until then.
 func (s *Store) AddReferences(all storepack.References) error {
@@ -44,7 +41,7 @@ func (s *Store) appendReferences(no uint32, list storepack.References) error {
 	if err != nil {
 		return err
 	}
-	if state.ReferencesEnd == endUnknown {
+	if state.ReferencesEnd == index.ReferencesEndUnknown {
 		return fmt.Errorf("the reference file of store pack %d is waiting for its repair", no)
 	}
 	end, err := s.PackStore.AppendReferences(no, state.ReferencesEnd, list)
@@ -53,7 +50,7 @@ func (s *Store) appendReferences(no uint32, list storepack.References) error {
 	}
 	if err != nil { // the state of the file is unknown
 		s.NoteDamage(storepack.ErrDamaged)
-		return errors.Join(err, s.setReferencesEnd(no, endUnknown))
+		return errors.Join(err, s.setReferencesEnd(no, index.ReferencesEndUnknown))
 	}
 	return s.Index.Packs.UpdateState(no, func(state *index.PackState) {
 		state.ReferencesEnd = end
@@ -106,7 +103,7 @@ func (s *Store) restoreReferences(no uint32, found storepack.References) (storep
 		return file.References, err
 	}
 	// After a crash, the old length must not be applied to the new file.
-	if err := errors.Join(s.setReferencesEnd(no, endUnknown), s.Index.Sync()); err != nil {
+	if err := errors.Join(s.setReferencesEnd(no, index.ReferencesEndUnknown), s.Index.Sync()); err != nil {
 		return nil, err
 	}
 	all := append(file.References, found...)

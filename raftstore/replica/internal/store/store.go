@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -145,7 +146,7 @@ func (s *Store) CheckAgainstPacks(groups int) error {
 	if err != nil {
 		return err
 	}
-	s.PackStore.Skip(examined)
+	s.PackStore.Skip(max(examined, lastKeptPack(s.Opt)))
 	usage := s.Index.Packs.All()
 	for no := range usage {
 		if !storepack.IsShared(no) {
@@ -160,7 +161,19 @@ func (s *Store) CheckAgainstPacks(groups int) error {
 			s.Index.Packs.PutDead(no)
 		}
 	}
+	for _, no := range s.PackStore.Missing {
+		if usage[no].Live == 0 {
+			s.Index.Packs.PutDead(no)
+		}
+	}
 	return nil
+}
+
+// LoadInherited tells the pack store which packs are from before the node had a bucket.
+func (s *Store) LoadInherited() error {
+	last, err := s.Index.Packs.Inherited(s.Opt.HasBucket, slices.Max(append(s.PackStore.Recent(), 0)))
+	s.PackStore.SetInherited(last)
+	return err
 }
 
 // LowerPriority locks the calling goroutine to a thread with the configured niceness. The thread ends with the goroutine, so no
