@@ -94,6 +94,9 @@ func TestDomainIsValid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if strings.Contains(text, "<hyperv>") != (m.Definition.OS == api.GuestWindows && !m.Emulated) {
+			t.Errorf("only Windows under KVM gets Hyper-V's interfaces:\n%s", text)
+		}
 		file := writeFile(t, filepath.Join(t.TempDir(), "domain.xml"), []byte(text))
 		if out, err := exec.Command("virt-xml-validate", file, "domain").CombinedOutput(); err != nil {
 			t.Errorf("%v: %s\n%s", err, out, text)

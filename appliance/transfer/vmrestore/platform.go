@@ -70,7 +70,11 @@ func (j *job) matchFirmware(ctx context.Context, l *libvirt.Libvirt) error {
 		return nil
 	}
 	have, _ := present.Read(ctx) // an unreadable firmware is replaced
-	code, err := j.readPart(ctx, def.UEFICode.Volume, have)
+	near := have
+	if j.Confirmation != "" { // the cluster has named the file, and must not learn which of its blocks match
+		near = nil
+	}
+	code, err := j.readPart(ctx, def.UEFICode.Volume, near)
 	if code == nil {
 		return err
 	}

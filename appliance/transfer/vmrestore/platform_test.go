@@ -64,7 +64,7 @@ func (r *rig) restoreWhole(p Point, c disks) {
 
 func TestWholeMachine(t *testing.T) {
 	testenv.Need(t, "swtpm", "swtpm_setup")
-	runCases(t, map[string]func(*rig){"firmware": restoreFirmwareAndTPM, "deleted": restoreDeletedDomain})
+	runCases(t, map[string]func(*rig){"firmware": restoreFirmwareAndTPM, "deleted": restoreDeletedDomain, "automatic": restoreAutomaticFirmware})
 }
 
 func restoreFirmwareAndTPM(r *rig) {
@@ -133,5 +133,27 @@ func restoreDeletedDomain(r *rig) {
 	}
 	if !slices.Equal(strings.Fields(got.String()), strings.Fields(want.String())) {
 		r.t.Errorf("the domain was\n%s\nand is\n%s", want, got)
+	}
+}
+
+// A VM whose firmware libvirt chooses keeps that choice, as long as it is the firmware of the point.
+func restoreAutomaticFirmware(r *rig) {
+	root, c := r.domainXML(), content(1)
+	boot := root.Find("os")
+	boot.Children = boot.All("type")
+	boot.Set("firmware", "efi")
+	r.Libvirt.Define(r.t, root.String())
+	live := func(element string) string { return r.virsh("dumpxml", "--xpath", "//"+element+"/text()") }
+	r.virsh("start", "--paused")
+	c["uefi"] = r.read(live("loader"))
+	variables := live("nvram")
+	r.virsh("destroy")
+	_, err := Sync(r.t.Context(), r.target, r.commitWhole(c), Options{})
+	r.must(err)
+	r.must(Release(r.t.Context(), r.target))
+	r.virsh("start", "--paused")
+	defer r.virsh("destroy")
+	if r.wantImage(variables, c["nvram"]); live("nvram") != variables || r.domainXML().Find("os").Attr("firmware") != "efi" {
+		r.t.Error(r.definition())
 	}
 }
