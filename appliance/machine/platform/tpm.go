@@ -83,7 +83,7 @@ func (t TPM) Volume() ([]byte, error) {
 // StateIn returns the state in the content of a volume.
 func (t TPM) StateIn(volume []byte) ([]byte, error) {
 	r := tar.NewReader(bytes.NewReader(volume))
-	if header, err := r.Next(); err != nil || header.Name != t.member() || header.Size == 0 || header.Size > stateBytesMax {
+	if header, err := r.Next(); err != nil || header.Name != t.member() || header.Typeflag != tar.TypeReg || header.Size == 0 || header.Size > stateBytesMax {
 		return nil, errors.New("the volume does not hold the state of such a TPM")
 	}
 	return io.ReadAll(r)

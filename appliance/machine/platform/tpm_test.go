@@ -41,3 +41,18 @@ func TestSeed(t *testing.T) {
 		t.Errorf("the replaced states are %q", kept)
 	}
 }
+
+func FuzzStateIn(f *testing.F) {
+	volume, err := os.ReadFile("testdata/tpm-0.5.0.tar")
+	if err != nil {
+		f.Fatal(err)
+	}
+	for _, n := range []int{0, 100, 515, len(volume)} {
+		f.Add(volume[:n])
+	}
+	f.Fuzz(func(t *testing.T, volume []byte) {
+		if state, err := System.TPM(libvirt.UUID{}, "2.0").StateIn(volume); err == nil && (len(state) == 0 || len(state) > stateBytesMax) {
+			t.Errorf("a state of %d bytes is accepted", len(state))
+		}
+	})
+}

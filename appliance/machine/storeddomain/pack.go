@@ -18,6 +18,7 @@ import (
 
 const (
 	textBytesMax = 256 << 10
+	depthMax     = 128        // printing an element takes time in proportion to its size and its depth
 	withheld     = "withheld" // stands for the password of a display
 	runMark      = "weir:run" // in the metadata of a domain that a recovery plan has defined
 )
@@ -48,9 +49,13 @@ func Read(l *libvirt.Libvirt, handle libvirt.Domain) (string, error) {
 
 func pack(domain *virt.Node) string {
 	normalize(domain)
+	return compress(domain.String())
+}
+
+func compress(text string) string {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
-	_, _ = io.WriteString(w, domain.String()) // a buffer cannot fail
+	_, _ = io.WriteString(w, text) // a buffer cannot fail
 	_ = w.Close()
 	return base64.StdEncoding.EncodeToString(b.Bytes())
 }
@@ -66,11 +71,15 @@ func Unpack(stored string) (*virt.Node, error) {
 		return nil, fmt.Errorf("the stored domain is damaged: %w", err)
 	}
 	domain, err := virt.ParseXML(string(text))
-	if err != nil || domain.Name != "domain" || len(domain.All("os", "type")) != 1 || len(domain.All("os")) != 1 || len(domain.All("devices")) != 1 {
+	if err != nil || domain.Name != "domain" || len(domain.All("os", "type")) != 1 || len(domain.All("os")) != 1 || len(domain.All("devices")) != 1 || deeper(domain, depthMax) {
 		return nil, errors.New("the stored domain is not a domain of libvirt")
 	}
 	normalize(domain)
 	return domain, nil
+}
+
+func deeper(x *virt.Node, limit int) bool {
+	return limit < 0 || slices.ContainsFunc(x.Children, func(c *virt.Node) bool { return deeper(c, limit-1) })
 }
 
 // normalize removes the indentation, the generation ID, and Weir's records about the images of one host.

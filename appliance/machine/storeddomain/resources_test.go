@@ -1,6 +1,7 @@
 package storeddomain
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,4 +57,20 @@ func TestUnpackRefusesOtherContent(t *testing.T) {
 	if x := stored(t, "TOP", "<metadata><weirrestore:detached/></metadata>").Find("metadata"); x != nil {
 		t.Errorf("the domain keeps %s", x)
 	}
+}
+
+// The text that libvirt gets has the resources that were shown.
+func FuzzUnpack(f *testing.F) {
+	for _, device := range []string{"", "<emulator><![CDATA[</emulator>]]></emulator>", "<hub a='1' a='/'/><!-- <disk/> -->", "<hub></disk>", "</devices><devices><disk/>"} {
+		f.Add(strings.Replace(plainDomain, "DEVICE", device, 1))
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		domain, err := Unpack(compress(text))
+		if err != nil {
+			return
+		}
+		if defined, err := virt.ParseXML(domain.String()); err == nil && !slices.Equal(Resources(defined), Resources(domain)) {
+			t.Errorf("shown: %q\ndefined: %q", Resources(domain), Resources(defined))
+		}
+	})
 }

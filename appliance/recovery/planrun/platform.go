@@ -78,22 +78,27 @@ func (m *machine) seedTPM(ctx context.Context, want api.MachineTPM) error {
 	return nil
 }
 
-// checkPlatform warns if a machine would start without its own firmware or TPM.
+// checkPlatform reports a machine that would start without its own firmware or TPM.
 func (c *readinessCheck) checkPlatform(ctx context.Context, h *host, offer hypervisor.Host, group string, d api.MachineDefinition) {
 	usable := func(what string, dir func(platform.Host) string) bool {
 		files, err := h.Files(ctx)
 		if err == nil {
 			err = platform.CheckWritable(dir(files))
 		}
-		if err != nil {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("%s would start without its own %s, because %v. Run on this host: weir setup standby", group, what, err))
+		if err == nil {
+			return true
 		}
-		return err == nil
+		list := &c.Warnings
+		if d.TPM.Model != "" || d.UEFICode.Required { // it may not boot, or not unlock its disks
+			list = &c.Problems
+		}
+		*list = append(*list, fmt.Sprintf("%s would start without its own %s, because %v. Run on this host: weir setup standby", group, what, err))
+		return false
 	}
 	if ownCode := d.UEFICode.Volume != "" && usable("firmware", platform.Host.CodeDir); !ownCode && d.Firmware != "" && !slices.Contains(offer.Firmware, d.Firmware) {
 		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
 	}
 	if d.TPM.Model != "" && usable("TPM", platform.Host.TPMDir) && !offer.TPM {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("%s would start without its TPM, which hypervisor %s cannot emulate. Install swtpm and swtpm-tools there.", group, h.name))
+		c.problem("%s would start without its TPM, which hypervisor %s cannot emulate. Install swtpm and swtpm-tools there.", group, h.name)
 	}
 }

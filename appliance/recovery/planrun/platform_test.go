@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/appliance/recovery/hypervisor"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -38,6 +39,12 @@ func (s platformSite) Prepare(ctx context.Context, run api.Run, m api.RunMachine
 func TestFailoverStartsWithoutAnUnusableTPM(t *testing.T) {
 	testenv.Need(t, "swtpm", "swtpm_setup")
 	n := newNode(t)
+	c := readinessCheck{hosts: newHostSet(n.engine.Hypervisors)}
+	defer c.hosts.close()
+	c.checkPlatform(t.Context(), c.hosts["kvm1"], hypervisor.Host{}, "gw/db", api.MachineDefinition{TPM: api.MachineTPM{Model: "tpm-crb"}})
+	if !strings.Contains(fmt.Sprint(c.Problems), "Install swtpm") {
+		t.Errorf("a hypervisor without swtpm: %+v", c.Readiness)
+	}
 	n.engine.Site = platformSite{n}
 	n.begin(api.RunFailover, planned("db", 1, hook))
 	n.finish()

@@ -62,6 +62,7 @@ func (r *rig) restoreWhole(p Point, c disks) {
 	}
 }
 
+//weir:extra
 func TestWholeMachine(t *testing.T) {
 	testenv.Need(t, "swtpm", "swtpm_setup")
 	runCases(t, map[string]func(*rig){"firmware": restoreFirmwareAndTPM, "deleted": restoreDeletedDomain, "automatic": restoreAutomaticFirmware})
