@@ -73,7 +73,7 @@ func (s *failbackSites) addSealingVM() *tinyVM {
 	s.file("vars.fd", bytes.ReplaceAll(variables, []byte(name+"\x01"), []byte(name+"\x00")))
 	s.home.libvirt.Define(s.t, fmt.Sprintf(`<domain type='qemu'><name>web</name><memory unit='MiB'>192</memory><os><type machine='q35'>hvm</type>
 <loader readonly='yes' secure='yes' type='pflash'>%[1]s/code.fd</loader><nvram>%[1]s/vars.fd</nvram></os><features><acpi/><smm state='on'/></features>
-<devices><disk type='file'><source file='%s'/><target dev='vda'/></disk>
+<pm><suspend-to-mem enabled='no'/></pm><devices><disk type='file'><source file='%s'/><target dev='vda'/></disk>
 <tpm model='tpm-crb'><backend type='emulator' version='2.0'><active_pcr_banks><sha256/></active_pcr_banks></backend></tpm></devices></domain>`, s.dir, image))
 	s.home.libvirt.Virsh(s.t, "start", "web")
 	return &tinyVM{failbackSites: s, name: "web"}
@@ -84,7 +84,7 @@ func (v *tinyVM) expectSecrets(step string, h *failbackHost, earlier []string) (
 	v.t.Helper()
 	domain, dump := v.domainAt(h), filepath.Join(v.dir, "memory")
 	testenv.Until(v.t, "the guest reports after "+step, func() bool {
-		time.Sleep(time.Second) // each look takes processor time from the guest
+		time.Sleep(2 * time.Second) // each look takes processor time from the guest
 		h.libvirt.Virsh(v.t, "qemu-monitor-command", domain, "--hmp", fmt.Sprintf("pmemsave 0x7000 256 %q", dump))
 		memory, err := os.ReadFile(dump)
 		v.must(err)

@@ -57,6 +57,9 @@ func (m *Machine) DomainXML() (string, error) {
 	if def.Firmware == api.FirmwareUEFISecure || def.UEFICode.SMM {
 		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
+	if def.UEFICode.SMM { // the 2 MiB build of OVMF hangs if it has both SMM and the sleep state S3
+		d.PM = &libvirtxml.DomainPM{SuspendToMem: &libvirtxml.DomainPMPolicy{Enabled: "no"}}
+	}
 	m.addDisks(d.Devices)
 	if err := m.addDiskIDs(&d); err != nil {
 		return "", err

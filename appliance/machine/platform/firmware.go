@@ -74,6 +74,9 @@ func (f Loader) Apply(domain *virt.Node) {
 	if f.SMM {
 		x.Set("secure", "yes")
 		domain.Ensure("features").Ensure("smm").Set("state", "on")
+		if domain.Find("pm", "suspend-to-mem") == nil { // the 2 MiB build of OVMF would hang
+			domain.Ensure("pm").Ensure("suspend-to-mem").Set("enabled", "no")
+		}
 	}
 }
 
