@@ -129,6 +129,9 @@ func TestWhatAGatewayMayChange(t *testing.T) {
 	}{
 		"the owner's interval":     {"dr", func(m record) { m.EveryMs, m.Protector = 5, "dr" }, nil},
 		"a peer's sighting":        {"b", func(m record) { m.SetSighting("b", rpc.SightingRunning, nil) }, nil},
+		"the home's mark":          {"a", func(m record) { m.Writer = &rpc.MachineWriter{Gateway: "a"} }, nil},
+		"a peer's mark":            {"b", func(m record) { m.Writer = &rpc.MachineWriter{Gateway: "b"} }, rpc.ErrDenied},
+		"another's mark":           {"a", func(m record) { m.Writer = &rpc.MachineWriter{Gateway: "b"} }, rpc.ErrDenied},
 		"a forced return":          {"a", func(m record) { m.Live = nil }, nil},
 		"a stranger's sighting":    {"c", func(m record) { m.SetSighting("c", rpc.SightingRunning, nil) }, rpc.ErrDenied},
 		"another's sighting":       {"b", func(m record) { m.SetSighting("a", rpc.SightingLeft, nil) }, rpc.ErrDenied},
@@ -173,6 +176,16 @@ func TestOnlyTheSiteFollowsAVM(t *testing.T) {
 	l.failOver()
 	l.want(l.restore("dr"), nil)
 	l.want(l.restore("b"), rpc.ErrDenied)
+}
+
+func TestPeerListsPointsOnlyWhenTheHolderIsGone(t *testing.T) {
+	l := newLeader(t)
+	list := func(who, gone string) error {
+		return rights.Methods["Provider/Points"].Allow(l.State, rights.Call{Caller: gateway(who), Request: &rpc.PointsRequest{Group: l.web.UUID[:]}, Gone: gone})
+	}
+	l.want(list("b", ""), rpc.ErrDenied)
+	l.want(list("b", "a"), nil)
+	l.want(list("c", "a"), rpc.ErrDenied)
 }
 
 func TestNames(t *testing.T) {

@@ -157,7 +157,8 @@ func (s *Service) target(ctx context.Context, m machine, in api.MachineRestore) 
 	own := cmp.Or(c.UUID, s.protections.Identities()[name])
 	t = vmrestore.Target{Libvirt: cmp.Or(c.Libvirt, in.Libvirt, home.GetLibvirt(), virt.SystemURI), UUID: cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
 		Name: cmp.Or(home.GetDomain(), name), Directory: in.Directory, Exclude: c.Exclude, Only: in.Only, Confirmed: in.Confirm,
-		Scratch: cmp.Or(c.Scratch, s.proc.Config.Scratch), Returned: in.As == "" && (m.group == nil || s.vms.AwaitsRestore(name))}
+		Returned: in.As == "" && (m.group == nil || s.vms.AwaitsRestore(name))}
+	t.Scratch = cmp.Or(c.Scratch, s.vms.ScratchFor(name, t.Libvirt))
 	if in.As != "" { // the same request finds the same copy again
 		t.UUID, t.CopyOf, t.Name, t.Exclude = fmt.Sprintf("%.16x", sha256.Sum256([]byte(t.UUID+in.As))), cmp.Or(t.UUID, name), in.As, nil
 	}

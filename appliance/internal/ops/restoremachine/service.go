@@ -28,6 +28,7 @@ type Protections interface {
 // VMs is the part of the gateway that runs the protectors of VMs.
 type VMs interface {
 	Source(machine string) (vm.Config, bool)
+	ScratchFor(machine, libvirt string) string
 	KnownDomain(machine string) string
 	PlanTakeOver(g *rpc.GroupStatus, uri string) (vm.Config, error)
 	TakeOver(ctx context.Context, g *rpc.GroupStatus, uri, domain string, report func(api.Progress)) error
