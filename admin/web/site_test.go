@@ -19,6 +19,7 @@ var inline = regexp.MustCompile(`<style|\sstyle=|\son[a-z]+=|javascript:|<script
 func TestPages(t *testing.T) {
 	st := manyGroups(3)
 	st.Groups[1].Migration, st.Groups[2].Migration = "following", "aborted"
+	st.Space = []api.Space{{Path: "/srv/standby", Uses: []string{api.SpaceStandby}, SizeBytes: 100 << 30, FreeBytes: 9 << 30, GrowthBytes: 1 << 15, FullSeconds: 9 << 15}}
 	st.Store = &api.Store{DiskBytes: 100 << 30, FreeBytes: 25 << 30}
 	st.Cluster = &api.Cluster{Leader: "p1", Nodes: []api.Node{{Name: "p1", Leader: true, Voter: true, Reachable: true}, {Name: "p2", Voter: true}, {Name: "p3", Reachable: true}}}
 	st.Cluster.Faults = []api.ClusterFault{{Kind: api.FaultNodeDown, Node: "p2", Action: "weir cluster replace p2"}}
@@ -44,7 +45,7 @@ func TestPages(t *testing.T) {
 		{"/groups/g1/points/9990/files?volume=vm1&path=/home/x", []string{"c&amp;d", `path=%2Fhome%2Fx%2Fa&#43;b`, "/api/v1/groups/g1/snapshots/9990/file?volume=vm1&amp;path=%2Fhome%2Fx%2Fc%26d"}},
 		{"/groups/g1/diff?volume=vm1&from=a", []string{"/etc/&lt;hosts&gt;"}},
 		{"/volumes/vm1/topfiles", []string{"/var/lib/db"}},
-		{"/cluster", []string{"2 of 3 nodes are online", "unreachable", "weir cluster replace", "late", "p3 copying it", "Free space"}},
+		{"/cluster", []string{"2 of 3 nodes are online", "unreachable", "weir cluster replace", "late", "p3 copying it", "Free space", "/srv/standby", "full in about 3 days"}},
 		{"/jobs", []string{"scrub", `value="1"`, `data-call="DELETE /api/v1/jobs/7"`}},
 		{"/failover", []string{"weir failover a/main --disk web=", "finish its failover", "weir cluster revoke c"}},
 		{"/recovery", []string{"not ready (1 problem)", `href="/recovery/shop/runs/0a1b2c3d"`, "Groups in no plan"}},
