@@ -94,7 +94,7 @@ var allMetrics = []*metric{
 	bytesMetric, sealedMetric, pendingMetric, pendingBMetric, logUsedMetric, logMaxMetric, wireMetric, savedMetric, pointMetric,
 	lagMetric, behindMetric, diskMetric, firstMetric, nodeMetric, dirtyMetric, drainMetric, overMetric, noSpaceMetric,
 	stageMetric, cpuMetric, objectiveMetric, replMetric, scrambledMetric, alertMetric, startMetric,
-	storeBytesMetric, storePacksMetric, storeBlockMetric, storeWroteMetric,
+	storeBytesMetric, storePacksMetric, storeBlockMetric, storeWroteMetric, spaceSizeMetric, spaceFreeMetric, spaceGrowthMetric,
 	bucketBytesMetric, bucketErrorsMetric, bucketLatencyMetric, bucketHitsMetric, bucketCacheMetric, bucketStoredMetric, bucketObjectsMetric,
 	bucketWaitingMetric, bucketUpMetric, storedMetric, quotaMetric,
 	providerMetric, silentMetric, unheardMetric, pointAgeMetric, standingMetric, atRiskMetric, lackingMetric, weightMetric, memberMetric,

@@ -9,14 +9,14 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// TestReplaceStandbyHost follows standby-lost.md with and without a backup. The VM is larger than its gateway's whole file system.
+// TestReplaceStandbyHost follows standby-lost.md with and without a backup. The VM is larger than the whole file system of its gateway's groups.
 //
 //weir:full-only
 func TestReplaceStandbyHost(t *testing.T) {
 	l := newLab(t)
 	standby, source := l.startSites()
-	source.run("install -d " + gatewayData + "; mount -t tmpfs -o size=2G,mode=700,uid=weir,gid=weir gateway " + gatewayData)
-	source.run("printf '%s\n' 'log_budget: 32MiB' 'epoch_bytes: 8MiB' >/etc/weir/gateway.yaml")
+	source.run("install -d -m 700 -o weir -g weir " + gatewayData + "{,/groups}; mount -t tmpfs -o size=2G,mode=700,uid=weir,gid=weir groups " + gatewayData + "/groups")
+	source.run("printf '%s\\n' 'log_budget: 32MiB' 'epoch_bytes: 8MiB' >/etc/weir/gateway.yaml")
 	source.run("weir setup source " + joinToken.FindString(standby.run("weir setup standby")))
 	source.resizeData("300M")
 	source.run(`head -c 4M /dev/urandom >/srv/db.raw; truncate -s 320M /srv/db.raw; qemu-io -f raw -c 'write -q -P 7 4M 316M' /srv/db.raw
@@ -38,7 +38,7 @@ func TestReplaceStandbyHost(t *testing.T) {
 		source.run(fmt.Sprintf(`virsh qemu-monitor-command db --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "write -q -P %d 1M 1M"'
 			weir snapshot create db-vda@after; weir wait db-vda; qemu-io -r -U -f raw -c 'read -P %[1]d 1M 1M' /srv/db.raw`, 1+i))
 		next.run("cksum </srv/standby/db-vda.raw", source.run("cksum </srv/db.raw"))
-		source.run("weir snapshot retention db-vda; weir snapshot schedule list; weir alert list --json; weir user list", "33 last", "21 daily", "nightly", "127.0.0.1:9", "ann")
+		source.run("weir snapshot retention db-vda; weir snapshot schedule list --group db; weir alert list --json; weir user list", "33 last", "21 daily", "nightly", "127.0.0.1:9", "ann")
 		source.await("weir status --check")
 		next.await("weir status --check")
 		former, standby = standby, next
@@ -55,7 +55,9 @@ func TestReplaceStandbyHost(t *testing.T) {
 
 const gatewayData = "/var/lib/weir/gateway"
 
-func (h *host) resizeData(size string) { h.run("mount -o remount,size=" + size + " " + gatewayData) }
+func (h *host) resizeData(size string) {
+	h.run("mount -o remount,size=" + size + " " + gatewayData + "/groups")
+}
 
 // linkTo connects a further standby host to the source host.
 func (h *host) linkTo(source *host, address string) {

@@ -102,7 +102,7 @@ func TestEmptyProviderIsFilledAgain(t *testing.T) {
 			record, _ := os.ReadFile(filepath.Join(s.gateway.Data, "group-records", mode+".json"))
 			return strings.Contains(string(record), `"keep_last": 33`)
 		})
-		p.weir("group", "limit", "100kbit", mode) // the test must see the time without a point
+		p.weir("group", "limit", "512kbit", mode) // the test must see the time without a point
 		machines = append(machines, p)
 	}
 	s.whileNodeIsDown(`rm -r "$0" ` + standby + "/*")
@@ -143,7 +143,7 @@ func TestAutoGivesUpLocalCopy(t *testing.T) {
 	}
 	auto, full := protect("web", 8), protect("db", 12, "--local-copy", "full")
 	testenv.Until(t, "the gateway has the copy", func() bool { return auto.keptBytes() >= 8<<20 })
-	s.leaveFree(filepath.Dir(s.gateway.Data), 135<<20)
+	s.leaveFree(filepath.Dir(s.gateway.Data), 145<<20)
 	auto.await("the copy is given up", func(s api.Protection) bool { return s.LocalCopy == api.LocalCopyNone && auto.keptBytes() < 1<<20 })
 	for _, p := range []*protectedVM{full, auto} {
 		p.write(5)
