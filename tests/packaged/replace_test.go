@@ -24,8 +24,10 @@ func TestReplaceStandbyHost(t *testing.T) {
 			<disk type='file'><source file='/srv/db.raw'/><target dev='vda'/></disk></devices></domain>"
 		virsh start db; weir protect vm db --every 2s --standby /srv/standby`, "Local copy: none")
 	source.await("weir protect list | grep 'protected.*ready'")
+	source.run(`systemd-run systemd-socket-activate --listen 127.0.0.1:9 --accept --inetd /bin/sh -c 'read request; printf "HTTP/1.0 204 OK\r\n\r\n"; cat >/dev/null'`)
+	source.await("weir alert add --webhook http://127.0.0.1:9/ops")
 	source.run(`weir snapshot retention db-vda --keep-last 33 --keep-daily 21; weir snapshot schedule set nightly --at 02:00 --expire 14d --group db
-		weir alert add --webhook http://127.0.0.1:9/ops; weir user add ann --role viewer <<<"a long enough password"`)
+		weir user add ann --role viewer <<<"a long enough password"`)
 	standby.run("weir recovery new site --bridge br0 --set; weir cluster retention 9")
 	backup := standby.run("weir backup fetch /tmp/p1.tar; base64 /tmp/p1.tar")
 	source.await("grep -q '\"keep_last\": 33' " + gatewayData + "/group-records/db.json")
