@@ -15,12 +15,12 @@ import (
 const lostFile = "lost-clusters"
 
 // SaveLostClusters durably records in dir that an operator has declared the clusters lost.
-func SaveLostClusters(dir string, lost []ident.ClusterID) error {
+func SaveLostClusters(files durable.Files, dir string, lost []ident.ClusterID) error {
 	var text []byte
 	for _, id := range lost {
 		text = fmt.Appendln(text, id.UUID)
 	}
-	return durable.Files{}.Replace(filepath.Join(dir, lostFile), text)
+	return files.Replace(filepath.Join(dir, lostFile), text)
 }
 
 // LostClusters returns the clusters that SaveLostClusters has stored. It skips damaged lines.

@@ -115,7 +115,7 @@ func (p *planner) joinBeside(ctx context.Context, token string, t enroll.Token, 
 	}
 	lost = slices.DeleteFunc(append(lost, g.identity.Identity.Cluster), func(id ident.ClusterID) bool { return id == next.Identity.Cluster })
 	defer p.ActAsOwner(dir)()
-	return certs.SaveLostClusters(dir, lost)
+	return certs.SaveLostClusters(durable.Files{}, dir, lost)
 }
 
 // exchangeCerts switches to the result of joinBeside, and keeps the former certificates.
