@@ -29,8 +29,8 @@ func TestFailbackOfAPlan(t *testing.T) {
 	definitions := func() string {
 		return s.home.libvirt.Virsh(t, "dumpxml --inactive db; dumpxml --inactive web; list --all --autostart --name")
 	}
-	original := definitions()
 	s.awaitProtected(s.home, "db", "web")
+	original := definitions() // the first rounds have added the identities of the disks
 	s.setPlan("[[{group: gw1/db}], [{group: gw1/web}]]")
 	declined(t, s.ctx, s.node, 5, "failback", "--plan", "shop")
 
