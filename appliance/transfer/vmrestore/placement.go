@@ -66,6 +66,9 @@ func unusedPath(dir, name, extension string, reserved ...string) string {
 
 // planMissing plans an image in place of one that does not exist.
 func (j *job) planMissing(ctx context.Context, d *disk) error {
+	if err := j.checkNotHidden(ctx, d); err != nil {
+		return err
+	}
 	s := d.storage
 	_, noLink := os.Readlink(s.Path)
 	switch dir := j.target.Directory; {
@@ -78,6 +81,21 @@ func (j *job) planMissing(ctx context.Context, d *disk) error {
 		return j.planElsewhere(ctx, d, fmt.Errorf("%s does not exist", s.Path))
 	}
 	return j.planCreation(d, s.Path)
+}
+
+// checkNotHidden refuses an image that is missing only in the mount namespace of this process. libvirt would overwrite it in place of
+// the new image, and nothing would have saved it. The disks of a running VM are not opened, so Sync checks them after its shutdown.
+func (j *job) checkNotHidden(ctx context.Context, d *disk) error {
+	if j.Running || !d.isFile() {
+		return nil
+	}
+	image, missing := j.target.openImage(ctx, d.storage, vm.Reading, 0)
+	if missing != nil {
+		return ctx.Err()
+	}
+	image.Close()
+	return api.Advise(j.refuse(d.storage, fmt.Errorf("libvirt can open %s, but the gateway cannot see that file", d.storage.Path)),
+		"restart the gateway if the storage was mounted after its start; otherwise move the image to a directory that its service can see")
 }
 
 // planElsewhere plans a file in place of storage that Weir cannot create, if the operator has named a directory or the domain is new.
