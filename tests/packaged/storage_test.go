@@ -129,7 +129,6 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 	l := newLab(t)
 	check(t, os.WriteFile(filepath.Join(l.share, "seed"), diskWith(0), 0o600))
 	standby, source := l.startSites()
-	source.run("weir setup source " + joinToken.FindString(standby.run("weir setup standby")))
 	source.run("virsh pool-define-as default dir --target " + images + "; virsh pool-start default")
 
 	var vms []storedVM
@@ -138,6 +137,8 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 			vms = append(vms, source.startVM(kind, byte(10*i)))
 		}
 	}
+	// In a container, a service does not see later mounts.
+	source.run("weir setup source " + joinToken.FindString(standby.run("weir setup standby")))
 	source.run("weir protect vm --all --standby /srv/standby --every 1h")
 	for _, v := range vms {
 		source.await("weir protect list | grep '^" + v.name + " .*protected.*ready'")
@@ -167,6 +168,20 @@ func TestLifeCycleOnEachStorage(t *testing.T) {
 		source.expectPoint(v.name, "home", v.marks+away)
 		standby.expectMark(v.standbyDisk(), v.marks+away)
 	}
+	for _, v := range vms {
+		if v.name == "file" {
+			v.checkHiddenImage(source)
+		}
+	}
+}
+
+// checkHiddenImage checks that a restore does not take an image for lost because the gateway's service cannot see it.
+func (v storedVM) checkHiddenImage(h *host) {
+	const inService = "nsenter --mount --target $(systemctl show --value --property MainPID weir-gateway) "
+	h.run("virsh destroy " + v.name + "; " + inService + "mount -t tmpfs hidden " + images)
+	h.fails("weir restore "+v.name+" --at good --yes", "the gateway cannot see")
+	h.run(inService + "umount " + images)
+	h.expectMark(v.image, v.marks+away)
 }
 
 // The states of a disk, in their order.
@@ -196,10 +211,11 @@ func (h *host) startVM(kind storageKind, marks byte) storedVM {
 	return v
 }
 
+// definition leaves out the metadata, in which Weir records the identities of the disks.
 func (h *host) definition(domain string) string {
 	xml, err := h.try("virsh dumpxml --inactive " + domain)
 	check(h.t, err)
-	return xml
+	return regexp.MustCompile(`(?s)\s*<metadata>.*</metadata>`).ReplaceAllString(xml, "")
 }
 
 func (v storedVM) standbyDisk() string { return "-f raw /srv/standby/" + v.name + "-vda.raw" }

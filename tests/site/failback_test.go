@@ -31,7 +31,7 @@ type failback struct {
 func (s *site) failBack() {
 	f, command := &failback{site: s, commands: map[string]chan result{}}, []string{"failback", "--plan", plan}
 	if s.coin() {
-		f.crashAt = s.oneOf(stages[1:6]...)
+		f.crashAt = s.oneOf(stages[1 : len(stages)-1]...)
 	}
 	s.startUnreadable()
 	if s.coin() {

@@ -179,7 +179,7 @@ func (s *site) protectOn(h *host, args ...string) {
 	s.weir(h.gateway, slices.Concat([]string{"protect", "vm"}, args, []string{"--libvirt", h.URI, "--scratch", h.Dir + ":64M"})...)
 }
 
-// await is like testenv.Eventually for checks that are expensive for the daemons.
+// await is like testenv.Eventually, but polls slowly, because its checks are expensive for the daemons.
 func (s *site) await(state string, check func() error) {
 	s.t.Helper()
 	for began := time.Now(); ; time.Sleep(min(50*time.Millisecond+time.Since(began)/5, 2*time.Second)) {
