@@ -52,7 +52,7 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 		if !back && (s.act != Overwrite || !errors.Is(err, rpc.ErrHistory) && !errors.Is(err, ErrStateMismatch)) {
 			return 0, err
 		}
-		head, err := s.headOf(ctx, session)
+		head, err := s.headOf(ctx, session, back || s.mustRebase())
 		if err != nil {
 			return 0, err
 		}
@@ -68,9 +68,9 @@ func (s *Shipper) open(ctx context.Context) (term uint64, err error) {
 	return session.Term, s.finishAct()
 }
 
-// headOf describes the head of a session, with its time if the provider reports that.
-func (s *Shipper) headOf(ctx context.Context, session Session) (head Head, err error) {
-	if p, ok := s.opt.Provider.(headReader); ok && !session.Head.IsZero() {
+// headOf describes the head of a session. Its time takes another call, which an overwrite must not depend on.
+func (s *Shipper) headOf(ctx context.Context, session Session, withTime bool) (head Head, err error) {
+	if p, ok := s.opt.Provider.(headReader); ok && withTime && !session.Head.IsZero() {
 		head, err = p.Head(ctx, s.opt.Group.ID())
 	}
 	return Head{Point: session.Head, Time: head.Time, Volumes: session.Volumes}, err
