@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // MachineRestore asks a gateway to put the disks of one of its VMs back to a recovery point.
 type MachineRestore struct {
@@ -14,9 +17,14 @@ type MachineRestore struct {
 	DryRun    bool   `json:"dry_run,omitempty" doc:"only describe the restore"`
 	Confirm   string `json:"confirm,omitempty" doc:"the confirmation from a dry run, if that has returned one"`
 
-	Only    []string `json:"only,omitempty" doc:"restore only these disks, such as vdb"`
-	Start   bool     `json:"start,omitempty" doc:"start the VM afterwards"`
-	Libvirt string   `json:"libvirt,omitempty" doc:"URI of the daemon, for a machine that this gateway does not protect yet"`
+	Only    string `json:"only,omitempty" doc:"restore only these disks, separated by commas, such as vdb,vdc"`
+	Start   bool   `json:"start,omitempty" doc:"start the VM afterwards"`
+	Libvirt string `json:"libvirt,omitempty" doc:"URI of the daemon, for a machine that this gateway does not protect yet"`
+}
+
+// OnlyDisks returns the names in Only. That field is not a slice, because programs may compare requests with ==.
+func (r MachineRestore) OnlyDisks() []string {
+	return strings.Fields(strings.ReplaceAll(r.Only, ",", " "))
 }
 
 // RestoreAction is what a restore does with a disk.

@@ -97,7 +97,7 @@ func (s *Site) restoreFragment() *page {
 				return nil, err
 			}
 			in := api.MachineRestore{Point: v.query("point"), Digest: v.query("digest"), As: v.query("as"), Start: v.query("start") != "",
-				Directory: v.query("directory"), Only: strings.Fields(strings.ReplaceAll(v.query("only"), ",", " "))}
+				Directory: v.query("directory"), Only: v.query("only")}
 			plan, err := s.opt.Source.PreviewRestore(ctx, m.Own.Name, in)
 			in.Stop = plan.Running && in.As == ""
 			return restorePreview{plan, m.Own.Name, in}, err

@@ -156,7 +156,7 @@ func (s *Service) target(ctx context.Context, m machine, in api.MachineRestore) 
 	}
 	own := cmp.Or(c.UUID, s.protections.Identities()[name])
 	t = vmrestore.Target{Libvirt: cmp.Or(c.Libvirt, in.Libvirt, home.GetLibvirt(), virt.SystemURI), UUID: cmp.Or(own, strings.ReplaceAll(m.point.Definition.UUID, "-", "")),
-		Name: cmp.Or(home.GetDomain(), name), Directory: in.Directory, Exclude: c.Exclude, Only: in.Only, Confirmed: in.Confirm,
+		Name: cmp.Or(home.GetDomain(), name), Directory: in.Directory, Exclude: c.Exclude, Only: in.OnlyDisks(), Confirmed: in.Confirm,
 		Returned: in.As == "" && (m.group == nil || s.vms.AwaitsRestore(name))}
 	t.Scratch = cmp.Or(c.Scratch, s.vms.ScratchFor(name, t.Libvirt))
 	if in.As != "" { // the same request finds the same copy again

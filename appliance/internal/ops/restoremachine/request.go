@@ -82,7 +82,7 @@ func (s *Service) plan(ctx context.Context, q *request) (err error) {
 	if err == nil && q.Start {
 		err = q.plan.StartError
 	}
-	if err == nil && q.plan.Missing && len(q.Only) > 0 {
+	if err == nil && q.plan.Missing && len(q.OnlyDisks()) > 0 {
 		err = api.Advise(fmt.Errorf("%w: VM %s must be created, so it needs all of its disks", api.ErrInvalid, q.plan.Domain),
 			"leave out --only, or write one disk to a file with: weir snapshot export VOLUME@POINT FILE")
 	}
@@ -111,7 +111,7 @@ func (s *Service) planUndo(ctx context.Context, q *request) error {
 	writer := describe.Writer(known)
 	r.Undo, q.save = "", false
 	r.Torn = r.inPlace() && (p.Guarded || writer != "" && (writer != s.proc.CertName || r.Target.Returned))
-	if only := known.GetWriter().GetOnly(); r.Torn && writer != "" && !covers(q.Only, only) {
+	if only := known.GetWriter().GetOnly(); r.Torn && writer != "" && !covers(q.OnlyDisks(), only) {
 		return api.Advise(fmt.Errorf("%w: %s, and --only leaves some of them out", api.ErrConflict, describe.HalfWritten(known)), "%s", describe.HalfWrittenAction(known))
 	}
 	switch {
@@ -149,7 +149,7 @@ func (q *request) checkRepetition(earlier record) error {
 		return d.Action == api.RestoreCreate || filepath.Dir(d.Image) == filepath.Clean(q.Directory)
 	})
 	switch {
-	case earlier.Undo == "" && !q.NoUndo && !covers(earlier.Target.Only, q.Only):
+	case earlier.Undo == "" && !q.NoUndo && !covers(earlier.Target.Only, q.OnlyDisks()):
 		return api.Advise(fmt.Errorf("%w: the unfinished restore of VM %s is limited to %s, and the other disks cannot be saved until it has ended", api.ErrConflict,
 			q.plan.Domain, strings.Join(earlier.Target.Only, ", ")), "finish it with the same --only first, or give up their present state with --no-undo")
 	case q.plan.Guarded && q.Directory != "" && q.Directory != earlier.Target.Directory && !creates:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +26,7 @@ type command struct {
 	request api.MachineRestore
 	at      string
 	disks   []string // NAME=DEVICE
+	only    []string
 	yes     bool
 }
 
@@ -48,7 +50,7 @@ func Command() *cobra.Command {
 	f.StringVar(&r.at, "at", "", "the recovery `POINT`")
 	f.BoolVar(&in.Stop, "stop", false, "shut the VM down if it runs, and power it off if that takes more than a minute")
 	f.BoolVar(&in.Start, "start", false, "start the VM afterwards")
-	f.StringSliceVar(&in.Only, "only", nil, "restore only this `DISK` of the VM, such as vdb; repeatable")
+	f.StringSliceVar(&r.only, "only", nil, "restore only this `DISK` of the VM, such as vdb; repeatable")
 	f.StringVar(&in.Libvirt, "libvirt", "", "`URI` of libvirt, if this gateway does not protect the VM yet (default: the one that it uses, or qemu:///system)")
 	f.StringVar(&in.As, "as", "", "leave the VM as it is, and create a VM with this `NAME` and its network unplugged")
 	f.StringVar(&in.Directory, "dir", "", "`DIR` for new images (default: that of the VM's first disk, or else libvirt's pool default)")
@@ -64,7 +66,10 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	if r.at == "" {
 		return out, api.Advise(fmt.Errorf("%w: give a time, a point or a snapshot with --at", exit.ErrUsage), "to see the points, run: weir snapshot list")
 	}
-	if in := r.request; len(r.disks) > 0 && (in.Start || len(in.Only) > 0 || in.Libvirt != "") {
+	if r.request.Only = strings.Join(r.only, ","); c.Flags().Changed("only") && len(r.request.OnlyDisks()) == 0 {
+		return out, fmt.Errorf("%w: --only needs the name of a disk", exit.ErrUsage)
+	}
+	if in := r.request; len(r.disks) > 0 && (in.Start || in.Only != "" || in.Libvirt != "") {
 		return out, fmt.Errorf("%w: --start, --only and --libvirt apply only to VMs, and cannot be combined with --disk", exit.ErrUsage)
 	}
 	point, err := findPoint(c.Context(), d, args[0], r.at)

@@ -91,7 +91,7 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 		for _, disk := range r.disks {
 			undo = append(undo, "--disk", disk)
 		}
-		for _, disk := range r.request.Only {
+		for _, disk := range r.only {
 			undo = append(undo, "--only", disk)
 		}
 		if v.Started {
