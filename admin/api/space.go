@@ -11,7 +11,7 @@ const (
 
 // Space describes a file system to which a daemon writes.
 type Space struct {
-	Path         string   `json:"path" doc:"a directory on the file system"`
+	Path         string   `json:"path" doc:"a directory of the file system, on the node or on the gateway"`
 	Uses         []string `json:"uses" doc:"what the daemon keeps there"`
 	SizeBytes    uint64   `json:"size_bytes"`
 	FreeBytes    uint64   `json:"free_bytes"`

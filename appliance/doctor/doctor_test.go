@@ -60,7 +60,7 @@ func TestExamine(t *testing.T) {
 		{"kernel", "Linux", OK}, {"limits", "open files", ""}, {"modules", "nbd", ""},
 		{"ports", "nbd: " + c.NBD, Warning}, {"ports", "admin", OK}, {"ports", "iscsi", Error},
 		{"clock", late.URL, Warning}, {"clock", same.URL, OK}, {"clock", "127.0.0.1:1", Warning},
-		{"disk", "fdatasync", ""}, {"disk", "left", ""}, {"certificates", "none", Note},
+		{"disk", "fdatasync", ""}, {"disk", "free of", ""}, {"certificates", "none", Note},
 		{"permissions", c.Data + " can be used by others", Warning}, {"permissions", "x.key", Error},
 	} {
 		if got := worst(t, all, want.check, want.text); want.level != "" && got != want.level {

@@ -40,6 +40,7 @@ var listLimits = map[string]int{
 	"MachineRecord.former":    listedInRecord,
 	"MachineRecord.sightings": listedInRecord,
 	"MachineHome.disks":       listedInRecord,
+	"MachineWriter.only":      listedInRecord,
 	"MachinePlace.disks":      listedInRecord,
 	"HostRecord.unprotected":  listedInRecord,
 

@@ -38,7 +38,8 @@ var directWriters = map[string][]string{
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd",
 		"appliance/machine/platform", "appliance/machine/selinux"},
 	"write only at a provider node": {
-		"appliance/internal/node", "appliance/internal/ops/failbacks/recycle.go", "appliance/internal/ops/failover", "appliance/internal/ops/plans"},
+		"appliance/internal/node", "appliance/internal/ops/failbacks/recycle.go", "appliance/internal/ops/failbacks/changeddisks.go",
+		"appliance/internal/ops/failover", "appliance/internal/ops/plans"},
 	"write only in weir up, or before a gateway starts": {
 		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},
 	"run in other commands": {

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"testing"
@@ -12,13 +13,15 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
+	"github.com/weirstor/weir/appliance/space"
 )
 
 // The status, from which the metrics are made, has the name under which 0.1.0 reports a failed disk.
 func TestStatusHasAlertAlias(t *testing.T) {
 	p := &daemon.Process{Config: config.Default(), Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}
 	p.Config.Data = t.TempDir()
-	_, a := New(p, nil, group.NewSet(p, nil), nil, "")
+	overview, a := New(p, nil, group.NewSet(p, nil), nil, "")
+	overview.Places = func(context.Context) []space.Place { return nil }
 	if err := a.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,11 @@ var exposureMax = map[string]string{"up": "19", "provider": "19", "gateway": "25
 var withoutPair = strings.NewReplacer("CAP_NET_ADMIN CAP_NET_RAW\n", "\n", " AF_PACKET\n", "\n",
 	"# A pair of gateways needs these capabilities and AF_PACKET to move its service address.\n", "")
 
-// The roles' service units differ only in the role and the rights of a pair, are valid for systemd, and drop the privileges that they do not need.
+// platformPaths is in the unit of the node, which starts machines with their own TPMs and firmware.
+const platformPaths = "# These are for the TPMs and the firmware of machines. Writing there also needs the capability that weir setup adds.\n" +
+	"ReadWritePaths=-/var/lib/libvirt/swtpm -/var/lib/libvirt/boot\n"
+
+// The roles' service units differ only in the role and the rights above, are valid for systemd, and drop the privileges that they do not need.
 func TestUnits(t *testing.T) {
 	testenv.Need(t, "systemd-analyze")
 	const folder = "../../../package/units"
@@ -35,6 +39,8 @@ func TestUnits(t *testing.T) {
 				t.Errorf("%s has %d of the 3 settings that a pair needs", path, n)
 			}
 			text = withoutPair.Replace(text)
+		} else if role == "provider" {
+			text = strings.Replace(text, platformPaths, "", 1)
 		}
 		if same != "" && text != same {
 			t.Errorf("%s is not as the others:\n%s\nwant\n%s", path, text, same)
