@@ -266,7 +266,9 @@ func (s *site) states() (all []string, named map[string]string) {
 	for _, p := range points {
 		state := ""
 		for _, v := range p.Volumes {
-			state += v.State
+			if v.Name != "web-uefi" { // The points of release 0.4.0 lack the firmware.
+				state += v.State
+			}
 		}
 		all, named[p.Name] = append(all, state), state
 	}
