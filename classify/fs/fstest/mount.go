@@ -28,8 +28,14 @@ func Mount(t testing.TB, path, kind string) (dir string, unmount func()) {
 			return
 		}
 		mounted = false
-		if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
-			t.Errorf("umount: %v: %s", err, out)
+		// A process that a parallel test is starting holds copies of this test's closed files until it has called exec.
+		var err error
+		testenv.Until(t, "the file system is unused", func() bool {
+			err = unix.Unmount(dir, 0)
+			return !errors.Is(err, unix.EBUSY)
+		})
+		if err != nil {
+			t.Errorf("unmount %s: %v", dir, err)
 		} else if kind == "ntfs" {
 			awaitUnlocked(t, path)
 		}
