@@ -77,21 +77,13 @@ func CheckWritable(dir string) error {
 
 // writeFile durably replaces a file, and creates its directories. QEMU and swtpm run as other users, so the umask must not apply.
 func writeFile(path string, mode os.FileMode, content []byte) error {
-	if err := makeDirectory(filepath.Dir(path)); err != nil {
+	if err := virt.CreateDirectory(filepath.Dir(path)); err != nil {
 		return err
 	}
 	return durable.ReplaceWith(path, mode, func(w io.Writer) error {
 		_, err := w.Write(content)
 		return cmp.Or(err, w.(*os.File).Chmod(mode))
 	})
-}
-
-func makeDirectory(dir string) error {
-	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	parent := filepath.Dir(dir)
-	return cmp.Or(makeDirectory(parent), os.MkdirAll(dir, 0o711), os.Chmod(dir, 0o711), durable.SyncOSDir(parent))
 }
 
 // readFile reads a regular file of at most limit bytes.

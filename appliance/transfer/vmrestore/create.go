@@ -84,7 +84,7 @@ func (j *job) create(ctx context.Context, d *disk) error {
 			return err
 		}
 	}
-	if err := createDirectory(filepath.Dir(d.storage.Path)); err != nil {
+	if err := virt.CreateDirectory(filepath.Dir(d.storage.Path)); err != nil {
 		return err
 	}
 	if d.isPlainFile() && d.element.Attr("type") != "volume" && vm.Encryption(d.element) == nil {
@@ -95,18 +95,6 @@ func (j *job) create(ctx context.Context, d *disk) error {
 		err = syncFile(filepath.Dir(d.storage.Path))
 	}
 	return err
-}
-
-// createDirectory durably creates a directory and its parents, which QEMU's user may enter whatever the umask is.
-func createDirectory(dir string) error {
-	const mode = 0o711
-	if !isMissing(dir) {
-		return nil
-	}
-	if err := cmp.Or(createDirectory(filepath.Dir(dir)), os.Mkdir(dir, mode)); err != nil {
-		return err
-	}
-	return cmp.Or(os.Chmod(dir, mode), syncFile(filepath.Dir(dir)))
 }
 
 func (d *disk) createVolume(l *libvirt.Libvirt) error {

@@ -215,7 +215,7 @@ func (u *Journal) logOf(ctx context.Context, j *job, d *disk, saved *savedImage)
 	}
 	log := &blockLog{Path: filepath.Join(dir, fmt.Sprintf("%s.undo-%.8s", filepath.Base(d.storage.Place()), rand.Text()))}
 	saved.Logs = append(saved.Logs, log)
-	return log, errors.Join(createDirectory(dir), u.Commit())
+	return log, errors.Join(virt.CreateDirectory(dir), u.Commit())
 }
 
 func addBlocks(blocks *roaring64.Bitmap, r target.Range) {

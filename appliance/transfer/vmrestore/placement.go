@@ -89,9 +89,12 @@ func (j *job) checkNotHidden(ctx context.Context, d *disk) error {
 	if j.Running || !d.isFile() {
 		return nil
 	}
-	image, missing := j.target.openImage(ctx, d.storage, vm.Reading, 0)
-	if missing != nil {
-		return ctx.Err()
+	image, err := j.target.openImage(ctx, d.storage, vm.Reading, 0)
+	// libvirt refuses a missing file before it starts QEMU. A failure of QEMU or of the connection proves nothing.
+	if errors.As(err, new(libvirt.Error)) && !virt.HasCode(err, libvirt.ErrInternalError) {
+		return nil
+	} else if err != nil {
+		return j.refuse(d.storage, err)
 	}
 	image.Close()
 	return api.Advise(j.refuse(d.storage, fmt.Errorf("libvirt can open %s, but the gateway cannot see that file", d.storage.Path)),

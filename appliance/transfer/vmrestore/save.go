@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/qemunbd"
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/machine/virt/qmp"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -61,7 +62,7 @@ func SaveDifferences(ctx context.Context, t Target, p Point, how Saving, progres
 func (j *job) save(ctx context.Context, d *disk, how Saving, progress progressFunc) (s Saved, _ error) {
 	dir, err := how.directory(ctx, j, d)
 	if err == nil {
-		err = createDirectory(dir)
+		err = virt.CreateDirectory(dir)
 	}
 	if err != nil {
 		return s, err

@@ -2,9 +2,7 @@ package vmrestore
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -62,12 +60,8 @@ func (j *job) checkConfirmed() error {
 
 // fitToHost replaces what another or a reinstalled host may lack, and what would keep the domain from being defined or started.
 func (j *job) fitToHost(l *libvirt.Libvirt, root *virt.Node) {
-	missing := func(path string) bool {
-		_, err := os.Stat(path)
-		return path != "" && errors.Is(err, os.ErrNotExist)
-	}
 	devices, board := root.Find("devices"), root.Find("os", "type")
-	if x := devices.Find("emulator"); missing(x.Content()) {
+	if x := devices.Find("emulator"); isMissing(x.Content()) {
 		devices.Remove(x)
 		j.note("this host has no %q, so the VM gets its default emulator", x.Content())
 	}
@@ -83,7 +77,7 @@ func (j *job) fitToHost(l *libvirt.Libvirt, root *virt.Node) {
 	for _, x := range devices.All("disk") {
 		name, path := x.Find("target").Attr("dev"), x.Find("source").Attr("file")
 		switch {
-		case !missing(path):
+		case !isMissing(path):
 		case isRemovable(x):
 			x.Remove(x.Find("source"))
 			j.note("drive %q is empty, because this host has no %q", name, path)
