@@ -11,6 +11,8 @@ import (
 // Alerter monitors the system and sends alerts.
 type Alerter interface {
 	Alerts() api.Alerts
+	// SiteReport makes no network call.
+	SiteReport() (api.SiteReport, error)
 	// TestAlerts sends a test message to each receiver, and returns when all have answered.
 	TestAlerts(ctx context.Context) (api.AlertTest, error)
 	// AddAlertReceiver sends a test message to a new receiver, and adds it durably if the message is accepted.
@@ -27,6 +29,9 @@ func alertRoutes(b Alerter) []*route {
 	return []*route{
 		jsonRoute(calls.ListAlerts, func(_ context.Context, _ calls.None) (api.Alerts, error) {
 			return b.Alerts(), nil
+		}),
+		jsonRoute(calls.GetSiteReport, func(_ context.Context, _ calls.None) (api.SiteReport, error) {
+			return b.SiteReport()
 		}),
 		jsonRoute(calls.TestAlerts, func(ctx context.Context, _ calls.None) (api.AlertTest, error) {
 			return b.TestAlerts(ctx)

@@ -11,3 +11,5 @@ func (f *fake) AddAlertReceiver(_ context.Context, in api.ReceiverCreate) (api.A
 }
 
 func (f *fake) RemoveAlertReceiver(context.Context, string) error { return api.ErrNotFound }
+
+func (f *fake) SiteReport() (api.SiteReport, error) { return api.SiteReport{}, nil }

@@ -124,6 +124,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)
 	s.overview.Failbacks, s.overview.Places = s.failbacks.Unfinished, s.writtenPlaces
 	s.clusterSettings = &clustersettings.Mirror{Proc: p, Cluster: c, Plans: s.plans, Policies: s.policies}
+	s.overview.Machines = s.machines.MachineList
 	s.overview.BeforeBackup = s.clusterSettings.Sync
 	s.pair = pairing.NewService(l.supervisor)
 	s.overview.Plans, s.overview.Pair = s.plans.Summaries, s.pair.Status

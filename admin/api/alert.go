@@ -92,6 +92,7 @@ type ReceiverCreate struct {
 	Password   string   `json:"password,omitempty"`
 	From       string   `json:"from,omitempty" doc:"the sender's address"`
 	To         []string `json:"to,omitempty" doc:"the recipients' addresses"`
+	Report     string   `json:"report,omitempty" enum:"daily,weekly" doc:"how often the recipients get the site report; absent: never"`
 }
 
 // Alerts lists the alerts, their rules and their receivers.

@@ -65,6 +65,8 @@ type Status struct {
 
 	SiteRisk *Health `json:"site_risk,omitempty" doc:"at a provider: the loss of a source site would end the cluster's majority"`
 
+	Situation *Situation `json:"situation,omitempty" doc:"absent during the start, and where there are only attached volumes and no plans"`
+
 	Failbacks []FailbackRun `json:"failbacks,omitempty" doc:"the failbacks of VMs that are in progress"`
 
 	UnprotectedVMs []UnprotectedVM `json:"unprotected_vms,omitempty" doc:"at a gateway that protects VMs of libvirt: the other VMs"`

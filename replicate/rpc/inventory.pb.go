@@ -892,6 +892,7 @@ type HostRecord struct {
 	Hostname      string                 `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	Page          string                 `protobuf:"bytes,6,opt,name=page,proto3" json:"page,omitempty"` // URL of its web pages
 	Unprotected   []*UnprotectedVM       `protobuf:"bytes,7,rep,name=unprotected,proto3" json:"unprotected,omitempty"`
+	Report        *HostReport            `protobuf:"bytes,20,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -975,6 +976,303 @@ func (x *HostRecord) GetUnprotected() []*UnprotectedVM {
 	return nil
 }
 
+func (x *HostRecord) GetReport() *HostReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+// HostReport is what a daemon's monitor shares with the nodes.
+type HostReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Alerts        []*HostAlert           `protobuf:"bytes,1,rep,name=alerts,proto3" json:"alerts,omitempty"` // the firing alerts that other daemons cannot observe
+	Space         []*HostSpace           `protobuf:"bytes,2,rep,name=space,proto3" json:"space,omitempty"`
+	Mailboxes     []string               `protobuf:"bytes,3,rep,name=mailboxes,proto3" json:"mailboxes,omitempty"` // of a node: a digest of the recipients of each mail receiver
+	Sent          []*SentMail            `protobuf:"bytes,4,rep,name=sent,proto3" json:"sent,omitempty"`           // of a node: its latest mails, which the other nodes need not send
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostReport) Reset() {
+	*x = HostReport{}
+	mi := &file_inventory_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostReport) ProtoMessage() {}
+
+func (x *HostReport) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostReport.ProtoReflect.Descriptor instead.
+func (*HostReport) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *HostReport) GetAlerts() []*HostAlert {
+	if x != nil {
+		return x.Alerts
+	}
+	return nil
+}
+
+func (x *HostReport) GetSpace() []*HostSpace {
+	if x != nil {
+		return x.Space
+	}
+	return nil
+}
+
+func (x *HostReport) GetMailboxes() []string {
+	if x != nil {
+		return x.Mailboxes
+	}
+	return nil
+}
+
+func (x *HostReport) GetSent() []*SentMail {
+	if x != nil {
+		return x.Sent
+	}
+	return nil
+}
+
+type HostAlert struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rule          string                 `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	Subject       string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Value         float64                `protobuf:"fixed64,4,opt,name=value,proto3" json:"value,omitempty"`
+	Limit         float64                `protobuf:"fixed64,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostAlert) Reset() {
+	*x = HostAlert{}
+	mi := &file_inventory_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostAlert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostAlert) ProtoMessage() {}
+
+func (x *HostAlert) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostAlert.ProtoReflect.Descriptor instead.
+func (*HostAlert) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HostAlert) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *HostAlert) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *HostAlert) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *HostAlert) GetValue() float64 {
+	if x != nil {
+		return x.Value
+	}
+	return 0
+}
+
+func (x *HostAlert) GetLimit() float64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+// HostSpace is a file system to which a daemon writes.
+type HostSpace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Uses          string                 `protobuf:"bytes,2,opt,name=uses,proto3" json:"uses,omitempty"` // separated by commas
+	Size          uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	Free          uint64                 `protobuf:"varint,4,opt,name=free,proto3" json:"free,omitempty"`
+	Reserve       uint64                 `protobuf:"varint,5,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	GrowthPerDay  uint64                 `protobuf:"varint,6,opt,name=growth_per_day,json=growthPerDay,proto3" json:"growth_per_day,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostSpace) Reset() {
+	*x = HostSpace{}
+	mi := &file_inventory_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostSpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostSpace) ProtoMessage() {}
+
+func (x *HostSpace) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostSpace.ProtoReflect.Descriptor instead.
+func (*HostSpace) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *HostSpace) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *HostSpace) GetUses() string {
+	if x != nil {
+		return x.Uses
+	}
+	return ""
+}
+
+func (x *HostSpace) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *HostSpace) GetFree() uint64 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *HostSpace) GetReserve() uint64 {
+	if x != nil {
+		return x.Reserve
+	}
+	return 0
+}
+
+func (x *HostSpace) GetGrowthPerDay() uint64 {
+	if x != nil {
+		return x.GrowthPerDay
+	}
+	return 0
+}
+
+type SentMail struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"` // a digest of the recipients and of what the mail is about
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // what the mail says about the topic
+	Time          int64                  `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`  // Unix nanoseconds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SentMail) Reset() {
+	*x = SentMail{}
+	mi := &file_inventory_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SentMail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SentMail) ProtoMessage() {}
+
+func (x *SentMail) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SentMail.ProtoReflect.Descriptor instead.
+func (*SentMail) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SentMail) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SentMail) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SentMail) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 type UnprotectedVM struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -986,7 +1284,7 @@ type UnprotectedVM struct {
 
 func (x *UnprotectedVM) Reset() {
 	*x = UnprotectedVM{}
-	mi := &file_inventory_proto_msgTypes[12]
+	mi := &file_inventory_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1296,7 @@ func (x *UnprotectedVM) String() string {
 func (*UnprotectedVM) ProtoMessage() {}
 
 func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[12]
+	mi := &file_inventory_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1309,7 @@ func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnprotectedVM.ProtoReflect.Descriptor instead.
 func (*UnprotectedVM) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{12}
+	return file_inventory_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UnprotectedVM) GetName() string {
@@ -1112,7 +1410,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\fR\x04note\x12\x14\n" +
-	"\x05since\x18\x04 \x01(\x03R\x05since\"\xcc\x01\n" +
+	"\x05since\x18\x04 \x01(\x03R\x05since\"\xf9\x01\n" +
 	"\n" +
 	"HostRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
@@ -1121,7 +1419,31 @@ const file_inventory_proto_rawDesc = "" +
 	"\x04site\x18\x04 \x01(\tR\x04site\x12\x1a\n" +
 	"\bhostname\x18\x05 \x01(\tR\bhostname\x12\x12\n" +
 	"\x04page\x18\x06 \x01(\tR\x04page\x128\n" +
-	"\vunprotected\x18\a \x03(\v2\x16.weir.v1.UnprotectedVMR\vunprotected\"S\n" +
+	"\vunprotected\x18\a \x03(\v2\x16.weir.v1.UnprotectedVMR\vunprotected\x12+\n" +
+	"\x06report\x18\x14 \x01(\v2\x13.weir.v1.HostReportR\x06report\"\xa7\x01\n" +
+	"\n" +
+	"HostReport\x12*\n" +
+	"\x06alerts\x18\x01 \x03(\v2\x12.weir.v1.HostAlertR\x06alerts\x12(\n" +
+	"\x05space\x18\x02 \x03(\v2\x12.weir.v1.HostSpaceR\x05space\x12\x1c\n" +
+	"\tmailboxes\x18\x03 \x03(\tR\tmailboxes\x12%\n" +
+	"\x04sent\x18\x04 \x03(\v2\x11.weir.v1.SentMailR\x04sent\"y\n" +
+	"\tHostAlert\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
+	"\x05value\x18\x04 \x01(\x01R\x05value\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\x01R\x05limit\"\x9b\x01\n" +
+	"\tHostSpace\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04uses\x18\x02 \x01(\tR\x04uses\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x12\n" +
+	"\x04free\x18\x04 \x01(\x04R\x04free\x12\x18\n" +
+	"\areserve\x18\x05 \x01(\x04R\areserve\x12$\n" +
+	"\x0egrowth_per_day\x18\x06 \x01(\x04R\fgrowthPerDay\"J\n" +
+	"\bSentMail\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\"S\n" +
 	"\rUnprotectedVM\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -1139,7 +1461,7 @@ func file_inventory_proto_rawDescGZIP() []byte {
 	return file_inventory_proto_rawDescData
 }
 
-var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_inventory_proto_goTypes = []any{
 	(*ChangeMachineRequest)(nil), // 0: weir.v1.ChangeMachineRequest
 	(*ChangeMachineReply)(nil),   // 1: weir.v1.ChangeMachineReply
@@ -1153,7 +1475,11 @@ var file_inventory_proto_goTypes = []any{
 	(*MachineDisk)(nil),          // 9: weir.v1.MachineDisk
 	(*Sighting)(nil),             // 10: weir.v1.Sighting
 	(*HostRecord)(nil),           // 11: weir.v1.HostRecord
-	(*UnprotectedVM)(nil),        // 12: weir.v1.UnprotectedVM
+	(*HostReport)(nil),           // 12: weir.v1.HostReport
+	(*HostAlert)(nil),            // 13: weir.v1.HostAlert
+	(*HostSpace)(nil),            // 14: weir.v1.HostSpace
+	(*SentMail)(nil),             // 15: weir.v1.SentMail
+	(*UnprotectedVM)(nil),        // 16: weir.v1.UnprotectedVM
 }
 var file_inventory_proto_depIdxs = []int32{
 	4,  // 0: weir.v1.ChangeMachineRequest.record:type_name -> weir.v1.MachineRecord
@@ -1168,12 +1494,16 @@ var file_inventory_proto_depIdxs = []int32{
 	9,  // 9: weir.v1.MachineHome.disks:type_name -> weir.v1.MachineDisk
 	8,  // 10: weir.v1.MachinePlace.point:type_name -> weir.v1.StartPoint
 	9,  // 11: weir.v1.MachinePlace.disks:type_name -> weir.v1.MachineDisk
-	12, // 12: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	16, // 12: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
+	12, // 13: weir.v1.HostRecord.report:type_name -> weir.v1.HostReport
+	13, // 14: weir.v1.HostReport.alerts:type_name -> weir.v1.HostAlert
+	14, // 15: weir.v1.HostReport.space:type_name -> weir.v1.HostSpace
+	15, // 16: weir.v1.HostReport.sent:type_name -> weir.v1.SentMail
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_inventory_proto_init() }
@@ -1187,7 +1517,7 @@ func file_inventory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inventory_proto_rawDesc), len(file_inventory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

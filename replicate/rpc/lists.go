@@ -42,6 +42,10 @@ var listLimits = map[string]int{
 	"MachineHome.disks":       listedInRecord,
 	"MachineWriter.only":      listedInRecord,
 	"MachinePlace.disks":      listedInRecord,
+	"HostReport.alerts":       listedInRecord,
+	"HostReport.space":        listedInRecord,
+	"HostReport.mailboxes":    listedInRecord,
+	"HostReport.sent":         listedInRecord,
 	"HostRecord.unprotected":  listedInRecord,
 
 	// Listed in full: creating an object beyond the limit is refused.

@@ -40,8 +40,9 @@ type Overview struct {
 	Plans func() []api.PlanSummary // set before the start
 	Pair  func() *api.Pair         // set before the start; returns nil for a single gateway
 
-	Failbacks      func() []api.FailbackRun   // set before the start
-	UnprotectedVMs func() []api.UnprotectedVM // set before the start
+	Machines       func() (api.MachineList, error) // set before the start
+	Failbacks      func() []api.FailbackRun        // set before the start
+	UnprotectedVMs func() []api.UnprotectedVM      // set before the start
 
 	Places       func(context.Context) []space.Place // to which the process writes; set before the start
 	BeforeBackup func(context.Context)               // updates the files of a backup; set before the start
