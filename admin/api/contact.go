@@ -96,7 +96,7 @@ func (g Group) ContactText() string {
 	if g.Committed.Time.IsZero() {
 		return text
 	}
-	return fmt.Sprintf("%s; newest point %d, taken %s (%s ago)", text, g.Committed.End, g.Committed.Time.Local().Format(time.DateTime), Age(c.PointAgeSeconds))
+	return fmt.Sprintf("%s; newest point %d, taken %s (%s ago)", text, g.Committed.End, TimeText(g.Committed.Time), Age(c.PointAgeSeconds))
 }
 
 // FailoverAction returns the advice for a group's missing gateway. It covers all groups of that gateway.

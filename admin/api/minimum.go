@@ -45,5 +45,5 @@ type RefusedDeletion struct {
 // Text describes the attempt on the named group.
 func (r RefusedDeletion) Text(group string) string {
 	return fmt.Sprintf("group %s: gateway %s tried to %s at %s, and the minimum retention prevented it", group, r.Gateway, r.Action,
-		r.Time.Local().Format(time.DateTime+" MST"))
+		TimeText(r.Time))
 }

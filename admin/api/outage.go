@@ -40,7 +40,7 @@ func (o *Outage) Text() string {
 	case o.LastSeen.IsZero():
 		return "no provider has been reachable since the start (" + o.Reason + ")"
 	}
-	return "no provider has been reachable since " + o.LastSeen.Local().Format(time.DateTime) + " (" + o.Reason + ")"
+	return "no provider has been reachable since " + TimeText(o.LastSeen) + " (" + o.Reason + ")"
 }
 
 // ExposureText says which writes of a group at a gateway have no second copy.

@@ -68,9 +68,9 @@ func (p Protection) Problems() (texts []string) {
 func (s SuspectPoints) Text() string {
 	points := "earlier recovery points"
 	if !s.After.IsZero() {
-		points = "the recovery points between " + s.After.UTC().Format(time.RFC3339) + " and then"
+		points = "the recovery points between " + TimeText(s.After) + " and then"
 	}
-	return fmt.Sprintf("at %s, disk %s differed from its copy at offset %d, so %s may be wrong", s.Found.UTC().Format(time.RFC3339), s.Disk, s.Off, points)
+	return fmt.Sprintf("at %s, disk %s differed from its copy at offset %d, so %s may be wrong", TimeText(s.Found), s.Disk, s.Off, points)
 }
 
 // IsSuspect reports whether the recovery point with this time is in one of the spans.

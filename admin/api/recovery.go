@@ -108,7 +108,7 @@ func (l Loss) Text() string {
 	if l.AsOf.IsZero() {
 		return text
 	}
-	return text + ", as of the last contact at " + l.AsOf.Local().Format(time.DateTime)
+	return text + ", as of the last contact at " + TimeText(l.AsOf)
 }
 
 // StandbyPolicy says which volumes of a group must have a standby disk.

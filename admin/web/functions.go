@@ -34,7 +34,9 @@ func (s *Site) functions() template.FuncMap {
 		"lag":           lagText,
 		"grouplag":      groupLagText,
 		"took":          tookText,
-		"clock":         func(t time.Time) string { return t.Local().Format("15:04:05") },
+		"now":           time.Now,
+		"zone":          zoneOf,
+		"moment":        momentText,
 		"date":          dateText,
 		"iso":           func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 		"exact":         func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
@@ -169,17 +171,6 @@ func percentText(n any) string {
 		return fmt.Sprintf("%.1f %%", min(f, 99.9))
 	}
 	return fmt.Sprintf("%.0f %%", toFloat(n))
-}
-
-// dateText leaves the date out when it is today.
-func dateText(t time.Time) string {
-	switch t = t.Local(); {
-	case t.IsZero():
-		return "–"
-	case t.Format(time.DateOnly) == time.Now().Format(time.DateOnly):
-		return t.Format("15:04:05")
-	}
-	return t.Format("2 Jan 2006 15:04")
 }
 
 // ratioText says how many host bytes one byte on the wire stands for.

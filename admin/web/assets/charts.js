@@ -6,7 +6,8 @@
   let rate = [[], [], [], [], [], [], []], mix = [[], [], [], [], [], []], charts = [];
 
   const binary = Array.from({ length: 50 }, (_, i) => 2 ** i);
-  const clock = (t) => new Date(t * 1000).toLocaleTimeString("en-GB");
+  const zone = document.getElementById("zone").dataset;
+  const clock = (t) => new Date((t + Number(zone.offset)) * 1000).toLocaleTimeString("en-GB", { timeZone: "UTC" });
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   function bytes(n) {
     let i = 0;
@@ -44,7 +45,7 @@
       width: box.clientWidth, height: 180, legend: { live: !k.stack }, cursor: { y: false },
       scales: { x: { time: true }, y: { range: (u, lo, hi) => [0, Math.max(hi * 1.1, k.least ?? 1)] } },
       axes: [{ ...axis, space: 80, values: (u, list) => list.map(clock) }, { ...axis, size: 76, ...(k.incrs && { incrs: k.incrs }), values: (u, list) => list.map((n) => k.show(n)) }],
-      series: [{ label: "At", value: (u, t) => (t ? clock(t) : "–") }, ...k.names.map((label, i) => ({
+      series: [{ label: "At", value: (u, t) => (t ? `${clock(t)} ${zone.name}` : "–") }, ...k.names.map((label, i) => ({
         label, stroke: colour(k.colours[i]), width: k.stack ? 0 : 1.5, points: { show: false },
         fill: k.stack ? colour(k.colours[i]) : undefined, value: (u, n) => (n == null ? "–" : k.show(n)),
       }))],

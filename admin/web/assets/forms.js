@@ -20,12 +20,28 @@
     if (field.type === "checkbox") return field.checked;
     switch (field.dataset.as) {
       case "bytes": return toBytes(field);
-      case "time": return field.value && new Date(field.value).toISOString();
+      case "time": return field.dataset.instant;
       case "number": return Number(field.value);
       case "list": return field.value.split(/[\s,]+/).filter(Boolean);
       case "entries": return field.value.split("\n").map((line) => line.trim()).filter(Boolean).map(entryOf);
       default: return field.value;
     }
+  }
+
+  // resolveTimes lets the daemon read the times in a form, because the pages show its zone and not that of the browser.
+  async function resolveTimes(form) {
+    for (const field of form.querySelectorAll('[data-as="time"]')) {
+      const text = field.value.trim();
+      field.dataset.instant = text && await call("GET", "/time?" + new URLSearchParams({ text })).catch((e) => { throw wrong(e.message, field); });
+    }
+  }
+
+  // queryOf returns the fields of a form that requests a page or a fragment.
+  async function queryOf(form) {
+    await resolveTimes(form);
+    const query = new URLSearchParams(new FormData(form));
+    for (const field of form.querySelectorAll('[data-as="time"]')) query.set(field.name, valueOf(field));
+    return "?" + query;
   }
 
   // entryOf reads a line of access rules: a name, and ",ro" when it may only read.
@@ -183,6 +199,7 @@
     for (const b of buttons) b.setAttribute("aria-disabled", "true");
     form.dataset.running = "";
     try {
+      await resolveTimes(form);
       const { body, query } = read(form);
       const empty = method === "DELETE" || (Object.keys(body).length === 0 && form.dataset.empty === undefined);
       const onProgress = form.dataset.long !== undefined ? progressOf(form) : undefined;
@@ -223,7 +240,7 @@
     try {
       const report = progressOf(form), place = document.getElementById(form.dataset.place);
       place.replaceChildren(); // an earlier confirmation must not outlast a refused request
-      const { kind, data } = await stream(form.dataset.show + "?" + new URLSearchParams(new FormData(form)), report);
+      const { kind, data } = await stream(form.dataset.show + await queryOf(form), report);
       if (kind === "problem") throw new Error(problemText(data));
       place.innerHTML = data;
       place.querySelector("[data-focus]")?.focus();
@@ -232,6 +249,17 @@
       refuse(form, e);
     } finally {
       delete form.dataset.running;
+    }
+  }
+
+  // navigate submits an ordinary GET form that contains a time.
+  async function navigate(form) {
+    try {
+      const to = new URL(form.action);
+      to.search = await queryOf(form);
+      location.assign(to);
+    } catch (e) {
+      refuse(form, e);
     }
   }
 
@@ -263,8 +291,8 @@
 
   document.addEventListener("submit", (e) => {
     const form = e.target;
-    if (!form.dataset.call && !form.dataset.show) return;
+    if (!form.dataset.call && !form.dataset.show && !form.querySelector('[data-as="time"]')) return;
     e.preventDefault();
-    if (form.dataset.running === undefined) (form.dataset.call ? submit : show)(form);
+    if (form.dataset.running === undefined) (form.dataset.call ? submit : form.dataset.show ? show : navigate)(form);
   });
 })();

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config/pointtime"
+	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"

@@ -263,7 +263,7 @@ func (j *judgement) checkSuspect() {
 	}
 	if found := j.Suspect[len(j.Suspect)-1].Found; j.Group.Kept == nil || j.Group.Kept.Oldest.Before(found) {
 		j.report(effect{severity: api.SeverityNotice}, api.RuleMachine,
-			"machine "+j.out.Name+" has suspect recovery points: some from before "+found.UTC().Format(time.RFC3339)+" may be wrong",
+			"machine "+j.out.Name+" has suspect recovery points: some from before "+api.TimeText(found)+" may be wrong",
 			api.Step("to see which", "weir snapshot list "+shell.Word(j.name+"/"+j.Volumes[0].Name)))
 	}
 }

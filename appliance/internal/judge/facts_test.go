@@ -28,7 +28,7 @@ func (s *site) contact(state string, age, lag int64) {
 
 func TestRecoveryAtAProvider(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
-	lastContact := ", as of the last contact at " + now.Add(-70*time.Second).Format(time.DateTime)
+	lastContact := ", as of the last contact at " + api.TimeText(now.Add(-70*time.Second))
 	const unknown = "anything written after the newest point"
 	noShopDisks := func(s *site) { s.disks = s.disks[2:] }
 	for name, c := range map[string]struct {

@@ -219,7 +219,7 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 // minimum retention is left to the cluster, which reports the attempt.
 func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string) error {
 	if until := describe.Snapshot(p.group, p.PointInfo, false).LockedUntil; !until.IsZero() && !p.GetMinimumOnly() {
-		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, until.Format("2006-01-02 15:04")), "it can be deleted then")
+		return api.Advise(fmt.Errorf("%w: point %s is locked until about %s", api.ErrConflict, point, api.TimeText(until)), "it can be deleted then")
 	}
 	s.readings.dropExported()
 	if who, err := s.pins.Holder(ctx, p.PointInfo); err != nil || who != "" {

@@ -36,7 +36,7 @@ func (m *machine) checkNotPaused() error {
 	if until.IsZero() {
 		return nil
 	}
-	return api.Advise(fmt.Errorf("%w: protection of machine %s is paused until %s", api.ErrConflict, m.name, until.Format(time.RFC3339)), "%s",
+	return api.Advise(fmt.Errorf("%w: protection of machine %s is paused until %s", api.ErrConflict, m.name, api.TimeText(until)), "%s",
 		api.Step("to resume it now", "weir protect resume "+shell.Word(m.name)))
 }
 
@@ -57,7 +57,7 @@ func (m *machine) pause(in api.ProtectionPause) error {
 		}
 		until = m.sys.Now().Add(seconds(in.Seconds)).UTC()
 		m.dropRound()
-		m.sys.Event("info", "machine.paused", "protection of machine "+m.name+" is paused until "+until.Format(time.RFC3339))
+		m.sys.Event("info", "machine.paused", "protection of machine "+m.name+" is paused until "+api.TimeText(until))
 	}
 	err := m.changeChecksLocked(func(c *checkRecord) { c.PausedUntil = until })
 	m.mu.Lock()

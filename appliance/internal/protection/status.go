@@ -135,7 +135,7 @@ func (m *machine) describeSource() api.Protection {
 	case ended != "":
 		out.State, out.Reason = ended, "protection was stopped"
 	case !paused.IsZero():
-		out.State, out.Reason, out.PausedUntil = api.ProtectionPaused, "protection is paused until "+paused.Format(time.RFC3339), paused
+		out.State, out.Reason, out.PausedUntil = api.ProtectionPaused, "protection is paused until "+api.TimeText(paused), paused
 	case m.reported.IsZero() && r.Identity == "":
 		out.State, out.Reason = api.ProtectionWaiting, "no protector has connected yet"
 	case m.offlineLocked():

@@ -55,7 +55,7 @@ func Evaluate(f *Facts) (out []Observation) {
 			verb = "expired"
 		}
 		see(api.RuleCertificate, file, f.Now.Sub(end).Hours()/24, api.Step("to renew it", "weir cert renew"), "certificate %s %s at %s", file, verb,
-			end.Local().Format(time.DateTime))
+			api.TimeText(end))
 	}
 	for what, text := range f.Mismatch {
 		see(api.RuleMismatch, what, 1, api.Steps(api.Step("to list the ranges that differ", "weir verify"), api.Step("to repair the provider's copies", "weir scrub")), "%s", text)

@@ -3,7 +3,6 @@ package alerts
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/shell"
@@ -27,12 +26,12 @@ func ObservePlans(st *api.Status) (out []Observation) {
 				what = fmt.Sprintf("took %s, and its objective is %s", api.Age(d.Duration().Seconds()), api.Age(d.ObjectiveSeconds))
 			}
 			out = append(out, Observation{api.RuleDrillFailed, p.Name, 1,
-				fmt.Sprintf("the drill of plan %s at %s %s", p.Name, d.Started.Local().Format(time.DateTime), what),
+				fmt.Sprintf("the drill of plan %s at %s %s", p.Name, api.TimeText(d.Started), what),
 				api.Step("to see why", "weir recovery report "+quotedName+" "+shell.Word(d.ID))})
 		}
 		if late := st.Now.Sub(p.NextDrill); !p.NextDrill.IsZero() && late > 0 {
 			out = append(out, Observation{api.RuleDrillOverdue, p.Name, late.Seconds(),
-				fmt.Sprintf("the drill of plan %s was due at %s, and has not started", p.Name, p.NextDrill.Local().Format(time.DateTime)),
+				fmt.Sprintf("the drill of plan %s was due at %s, and has not started", p.Name, api.TimeText(p.NextDrill)),
 				api.Step("check that node "+p.Node+" is running, and that no earlier run is unfinished", "weir recovery show "+quotedName)})
 		}
 	}

@@ -50,7 +50,7 @@ func (r Rise) bytes() float64 {
 func (r Rise) text(volume string) string {
 	return fmt.Sprintf("volume %s may be under attack by ransomware: %s of compressible data was overwritten with incompressible data within %v, "+
 		"and at most %s is usual. The last recovery point before that is %s@%d, taken %s", volume, humanize.IBytes(r.Scrambled), riseWindow,
-		humanize.IBytes(r.Usual), volume, r.Before.Point, r.Before.At.Local().Format(time.DateTime))
+		humanize.IBytes(r.Usual), volume, r.Before.Point, api.TimeText(r.Before.At))
 }
 
 func (r Rise) action(volume string) string {

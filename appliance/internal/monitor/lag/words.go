@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 
@@ -103,7 +102,7 @@ func (f *Facts) limited() (reason, action string) {
 		reason = "it is held back by the gateway's bandwidth limit of " + f.Limit.InForce + ", which it shares with the other groups"
 	}
 	if !f.Limit.Until.IsZero() {
-		reason += ", until " + f.Limit.Until.Local().Format(time.DateTime)
+		reason += ", until " + api.TimeText(f.Limit.Until)
 	}
 	return reason + f.rates(), api.Step("to raise or remove the limit for this group", "weir group limit unlimited "+shell.Word(f.Group))
 }
@@ -137,7 +136,7 @@ func (f *Facts) quorum(t stages.Times) (reason, action string) {
 			reason += fmt.Sprintf(": %d of %d nodes are online", f.Reachable, f.Nodes)
 		}
 		if err := f.Trouble.Err; err != nil {
-			reason += fmt.Sprintf(", since %s: %v", f.Trouble.Since.Format(time.TimeOnly), err)
+			reason += fmt.Sprintf(", since %s: %v", api.TimeText(f.Trouble.Since), err)
 		}
 		return reason, action
 	}

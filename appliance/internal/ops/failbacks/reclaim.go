@@ -146,7 +146,7 @@ func (s *images) reclaimEffect(ctx context.Context, p failback.Permit, kind stri
 		return "Machine " + p.Machine + " gets the images and the definition that it had before the failback. They lack all that it has written at the standby site.", nil
 	default:
 		return fmt.Sprintf("Machine %s gets its recovery point of %s. That lacks its later writes, and any unsent writes from before the failover. You cannot use --undo afterwards.",
-			p.Machine, r.Time.UTC().Format(time.RFC3339)), nil
+			p.Machine, api.TimeText(r.Time)), nil
 	}
 }
 

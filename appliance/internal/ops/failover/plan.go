@@ -156,7 +156,7 @@ func (s standbySite) group(name string) (*rpc.GroupStatus, error) {
 	var ids []string
 	for _, g := range s.groups {
 		if id := describe.UUID(g.GetGroup()); describe.GroupName(g) == name || id == name {
-			found, ids = append(found, g), append(ids, id+" with a point of "+time.Unix(0, g.GetHeadTime()).Format(time.RFC3339))
+			found, ids = append(found, g), append(ids, id+" with a point of "+api.TimeText(time.Unix(0, g.GetHeadTime())))
 		}
 	}
 	isGateway := func(g *rpc.GroupStatus) bool { return g.GetGatewayName() == name }

@@ -115,7 +115,7 @@ func (p *plan) summary(now time.Time) api.PlanSummary {
 		Active: summaryOf(p.newest((*runRecord).unfinished)), LastDrill: summaryOf(drill), LastPassed: summaryOf(passed)}
 	if checked := p.Readiness.Checked; now.Sub(checked) > checkStale {
 		out.Readiness.Problems = append(slices.Clip(p.Readiness.Problems), fmt.Sprintf("Node %s has not checked the plan since %s. If that node is gone, set the plan again on another node.",
-			p.Node, checked.Local().Format(time.DateTime)))
+			p.Node, api.TimeText(checked)))
 	}
 	if times, ok := p.drillTimes(); ok {
 		out.NextDrill = times.Next(p.DrillsSince)

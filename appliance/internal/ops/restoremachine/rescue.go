@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config/pointtime"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/group"
@@ -71,7 +70,7 @@ func (s *Service) keepNewest(ctx context.Context, m machine, out *api.MachineRes
 		return apierr.FromCluster(err)
 	}
 	out.Undo = cmp.Or(newest.GetName(), m.undoName(ctx))
-	out.Notes = append(out.Notes, "the undo snapshot is the newest recovery point, of "+time.Unix(0, newest.GetTime()).Format(pointtime.WithOffset)+"; later writes are not saved")
+	out.Notes = append(out.Notes, "the undo snapshot is the newest recovery point, of "+api.TimeText(time.Unix(0, newest.GetTime()))+"; later writes are not saved")
 	if out.DryRun || newest.GetName() != "" {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config/pointtime"
+	"github.com/weirstor/weir/admin/pointtime"
 )
 
 // Print prints v as JSON if asJSON is set, and otherwise runs show.
