@@ -25,6 +25,12 @@ const (
 	OperationAdoption = "adoption"
 )
 
+// The values of MachineStatus.Power.
+const (
+	PowerRunning = "running" // or paused
+	PowerOff     = "off"
+)
+
 // MachineStatus says where a machine runs, and whether it can be recovered.
 type MachineStatus struct {
 	Name     string       `json:"name" doc:"it never changes, and commands accept it for the group"`
@@ -43,6 +49,9 @@ type MachineStatus struct {
 	Live   MachinePlace   `json:"live" doc:"the one place where it may run"`
 	Away   bool           `json:"away,omitempty" doc:"the live place is at the standby site"`
 	Copies []MachinePlace `json:"other_copies,omitempty" doc:"other places where it is running or paused"`
+
+	Power   string    `json:"power,omitempty" enum:"running,off" doc:"of a VM at its live place, as last reported; absent: not known"`
+	Stopped time.Time `json:"stopped,omitzero" doc:"when it was shut down at home; absent: it runs, or has been off since it was first seen"`
 
 	Protector string    `json:"protector,omitempty" doc:"the gateway that receives its rounds"`
 	Every     float64   `json:"every_seconds,omitempty" doc:"interval between rounds"`

@@ -2,7 +2,11 @@ package api
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/weirstor/weir/target/shell"
 )
 
 // RecoveryPlan says on which hypervisors and in which order the machines of an application start at the standby site.
@@ -12,7 +16,17 @@ type RecoveryPlan struct {
 	ObjectiveSeconds float64           `json:"objective_seconds,omitempty" doc:"the recovery time objective: the time until all checks have passed; absent: none"`
 	Drill            *Timetable        `json:"drill,omitempty" doc:"when drills run; absent: only on request"`
 	DrillSpace       int64             `json:"drill_space" doc:"the bytes that the machines of a drill may write in total"`
-	Machines         []PlanMachine     `json:"machines" doc:"in the order of their steps"`
+	Machines         []PlanMachine     `json:"machines" doc:"in the order of their steps, including those that others stands for at present"`
+
+	Others       *PlanOthers `json:"others,omitempty" doc:"the entry for all protected machines that no plan names; absent: the plan has only those that it names"`
+	Exclude      []string    `json:"exclude,omitempty" doc:"machines that need no plan"`
+	SameNetworks bool        `json:"same_networks,omitempty" doc:"a network that is not in networks is connected to the bridge or libvirt network of the same name"`
+}
+
+// PlanOthers is the entry "all other machines" of a plan. Its PlanMachine has their step and settings, and no group.
+type PlanOthers struct {
+	PlanMachine
+	Hosts []string `json:"hosts,omitempty" doc:"only the machines of these gateways; absent: of every gateway that no other plan lists here"`
 }
 
 // Timetable lists times that recur every day or every week. Its fields are those of a snapshot schedule.
@@ -34,7 +48,16 @@ type PlanMachine struct {
 	WithinSeconds float64     `json:"within_seconds" doc:"the time from power-on in which all checks must pass"`
 	WaitSeconds   float64     `json:"wait_seconds,omitempty" doc:"an additional delay before the step ends"`
 	Optional      bool        `json:"optional,omitempty" doc:"its failure does not fail the run"`
+
+	Start string `json:"start,omitempty" enum:"always,never" doc:"absent: it is started unless it was off before the incident"`
+	Other bool   `json:"other,omitempty" doc:"the plan does not name it, but has it as one of all other machines"`
 }
+
+// The values of PlanMachine.Start.
+const (
+	StartAlways = "always"
+	StartNever  = "never"
+)
 
 // The kinds of a PlanCheck.
 const (
@@ -64,7 +87,8 @@ func (c PlanCheck) String() string {
 
 // PlanSet is the request to create or replace a recovery plan.
 type PlanSet struct {
-	Source string `json:"source" doc:"the plan file, in YAML or JSON"`
+	Source string        `json:"source,omitempty" doc:"the plan file, in YAML or JSON"`
+	Plan   *RecoveryPlan `json:"plan,omitempty" doc:"used if source is absent: the node writes the file, without the machines that are marked as other. A draft has both fields"`
 }
 
 // PlanStatus is a stored recovery plan with its state.
@@ -82,6 +106,9 @@ type PlanSummary struct {
 	Node      string      `json:"node" doc:"the node at which the plan was set; it checks the readiness, and runs scheduled drills and moves"`
 	Groups    []PlanGroup `json:"groups"`
 	Readiness Readiness   `json:"readiness"`
+	Excluded  []string    `json:"excluded,omitempty" doc:"the UUIDs of the groups whose machines need no plan"`
+
+	CheckProblems int `json:"check_problems,omitempty" doc:"how many of the first problems come from the latest check; the others follow from the state of the machines"`
 
 	NextDrill  time.Time   `json:"next_drill,omitzero" doc:"when the next scheduled drill is due; in the past while it is overdue"`
 	Active     *RunSummary `json:"active,omitempty" doc:"the newest run that has not finished"`
@@ -93,9 +120,28 @@ type PlanSummary struct {
 type PlanGroup struct {
 	Name      string    `json:"name" doc:"GATEWAY/GROUP, as in the plan"`
 	ID        string    `json:"id"`
+	Host      string    `json:"host,omitempty" doc:"the gateway of its machine's home"`
 	LastDrill string    `json:"last_drill,omitempty" enum:"passed,started,failed,skipped" doc:"its result in the plan's last drill"`
 	Drilled   time.Time `json:"drilled,omitzero" doc:"when that drill started"`
 	Passed    Point     `json:"passed,omitzero" doc:"its recovery point in the plan's last passed drill"`
+
+	LastFailover string `json:"last_failover,omitempty" enum:"passed,started,defined,failed,skipped" doc:"its result in the plan's newest failover"`
+}
+
+// OfHosts returns the selection of the plan's machines on the given hosts, of which at least one must have a machine in the plan.
+func (p PlanSummary) OfHosts(hosts ...string) Selection {
+	if !slices.ContainsFunc(p.Groups, func(g PlanGroup) bool { return g.Host != "" && !slices.Contains(hosts, g.Host) }) {
+		return Selection{}
+	}
+	own := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
+		return !slices.ContainsFunc(p.Groups, func(g PlanGroup) bool { return g.Host == host })
+	})
+	return Selection{Hosts: strings.Join(own, ",")}
+}
+
+// FailoverCommand returns the command that fails over the plan's machines on the given hosts, and no others.
+func (p PlanSummary) FailoverCommand(hosts ...string) string {
+	return "weir failover --plan " + shell.Word(p.Name) + p.OfHosts(hosts...).Flags()
 }
 
 // DrilledPoints returns the time of the oldest of the points that are kept because they passed a drill, or the zero time.
@@ -162,6 +208,7 @@ type DrillRequest struct {
 	Plan string `path:"plan"`
 	PlanPoints
 	Keep time.Duration `query:"keep" doc:"seconds for which the machines keep running after the result"`
+	Selection
 }
 
 // PlanFailoverRequest is the request to fail over the groups of a plan, and to start their machines.
@@ -172,6 +219,10 @@ type PlanFailoverRequest struct {
 	Force       bool     `query:"force" doc:"although a gateway is not known to be gone, or another node has not finished a failover or move of the plan"`
 	SkipCompare bool     `query:"skip_compare" doc:"do not read block devices and NBD exports as a whole first"`
 	Dir         string   `query:"dir" doc:"directory on this node for the files that clones fill"`
+
+	Selection
+	Start    []string `query:"start" doc:"a machine that is started although it was off; may be repeated"`
+	LeaveOff []string `query:"leave_off" doc:"a machine that is failed over and defined, but not started; may be repeated"`
 }
 
 // PlanCutoverRequest is the request to cut over the groups of a plan, and to start their machines.

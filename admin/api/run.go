@@ -30,6 +30,7 @@ const (
 	ResultFailed    = "failed"
 	ResultCancelled = "cancelled" // only of a run
 	ResultSkipped   = "skipped"   // only of a machine
+	ResultDefined   = "defined"   // only of a machine: it has its domain, and was left off
 )
 
 // The phases of a RunMachine. Each is recorded before its work begins.
@@ -108,6 +109,9 @@ type Run struct {
 	Networks    map[string]string `json:"networks,omitempty" doc:"as in the plan"`
 	DrillSpace  int64             `json:"drill_space,omitempty" doc:"as in the plan"`
 	Machines    []RunMachine      `json:"machines" doc:"in the order of their steps"`
+
+	SameNetworks bool `json:"same_networks,omitempty" doc:"as in the plan"`
+	Partial      bool `json:"partial,omitempty" doc:"a drill of only some machines of the plan"`
 }
 
 // RunMachine is a machine in a run.
@@ -118,8 +122,11 @@ type RunMachine struct {
 	Domain  string    `json:"domain,omitempty" doc:"the machine's name at the hypervisor"`
 	Disks   []RunDisk `json:"disks,omitempty" doc:"the standby disks of a move"`
 
+	Off         bool   `json:"off,omitempty" doc:"it is defined, but not started"`
+	PowerReason string `json:"power_reason,omitempty" doc:"why it is started or left off"`
+
 	Phase       string        `json:"phase" enum:"pending,preparing,starting,checking,done,removed"`
-	Result      string        `json:"result,omitempty" enum:"passed,started,failed,skipped"`
+	Result      string        `json:"result,omitempty" enum:"passed,started,defined,failed,skipped"`
 	Explanation string        `json:"explanation,omitempty" doc:"why it failed or was skipped"`
 	Warnings    []string      `json:"warnings,omitempty"`
 	Started     time.Time     `json:"started,omitzero" doc:"when it was powered on"`

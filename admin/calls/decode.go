@@ -64,7 +64,9 @@ func (p Param) read(f reflect.Value, given []string) error {
 func (p Param) parse(f reflect.Value, given []string) (want string) {
 	switch to := f.Addr().Interface().(type) {
 	case *string:
-		*to = given[0]
+		if *to = given[0]; p.joined {
+			*to = strings.Join(given, ",")
+		}
 	case *[]string:
 		*to = given
 	case *map[string]string:

@@ -20,6 +20,7 @@ type Param struct {
 
 	index               []int
 	required            bool
+	joined              bool  // the values of a repeated string are joined with commas
 	preset, least, most int64 // default, minimum and maximum of an integer; 0 means none
 }
 
@@ -41,7 +42,7 @@ func paramsOf(t reflect.Type) (all []Param) {
 			}
 			return n
 		}
-		p := Param{Kind: kinds[f.Type], Doc: f.Tag.Get("doc"), index: f.Index, required: f.Tag.Get("required") != "",
+		p := Param{Kind: kinds[f.Type], Doc: f.Tag.Get("doc"), index: f.Index, required: f.Tag.Get("required") != "", joined: f.Tag.Get("joined") != "",
 			preset: number("default"), least: number("min"), most: number("max")}
 		for _, in := range []string{"path", "query", "header"} {
 			if name := f.Tag.Get(in); name != "" {

@@ -30,6 +30,9 @@ var (
 	FailoverPlan = declare[api.PlanFailoverRequest, api.Run]("failoverPlan", "POST /recovery/plans/{plan}/failover", Spec{
 		Summary: "Fence all groups of a plan and start their machines, or continue doing so; at a provider", Role: Admin, Long: true})
 
+	ReviewFailover = declare[api.PlanFailoverRequest, api.PlanReview]("reviewFailover", "GET /recovery/plans/{plan}/review", Spec{
+		Summary: "What a failover of a plan would do with each machine; at a provider", Role: Admin})
+
 	CutoverPlan = declare[api.PlanCutoverRequest, api.Run]("cutoverPlan", "POST /recovery/plans/{plan}/cutover", Spec{
 		Summary: "Cut over all groups of a plan and have their machines started, or continue doing so; at a gateway", Long: true})
 

@@ -452,6 +452,8 @@ type MachineHome struct {
 	Autostart        bool                   `protobuf:"varint,5,opt,name=autostart,proto3" json:"autostart,omitempty"`
 	Disks            []*MachineDisk         `protobuf:"bytes,6,rep,name=disks,proto3" json:"disks,omitempty"`
 	FailbackObstacle string                 `protobuf:"bytes,7,opt,name=failback_obstacle,json=failbackObstacle,proto3" json:"failback_obstacle,omitempty"` // why a failback to this host would be refused; empty: none is known
+	Power            string                 `protobuf:"bytes,8,opt,name=power,proto3" json:"power,omitempty"`                                               // of a VM: running or off; empty: not known
+	Stopped          int64                  `protobuf:"varint,9,opt,name=stopped,proto3" json:"stopped,omitempty"`                                          // when the gateway saw power change from running to off, Unix nanoseconds; 0: it has not
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -533,6 +535,20 @@ func (x *MachineHome) GetFailbackObstacle() string {
 		return x.FailbackObstacle
 	}
 	return ""
+}
+
+func (x *MachineHome) GetPower() string {
+	if x != nil {
+		return x.Power
+	}
+	return ""
+}
+
+func (x *MachineHome) GetStopped() int64 {
+	if x != nil {
+		return x.Stopped
+	}
+	return 0
 }
 
 // MachinePlace is a copy of a machine at the standby site. Only nodes write it.
@@ -1369,7 +1385,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
 	"\x05point\x18\x03 \x01(\tR\x05point\x12\x12\n" +
-	"\x04only\x18\x04 \x03(\tR\x04only\"\xe4\x01\n" +
+	"\x04only\x18\x04 \x03(\tR\x04only\"\x94\x02\n" +
 	"\vMachineHome\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -1377,7 +1393,9 @@ const file_inventory_proto_rawDesc = "" +
 	"\x06domain\x18\x04 \x01(\tR\x06domain\x12\x1c\n" +
 	"\tautostart\x18\x05 \x01(\bR\tautostart\x12*\n" +
 	"\x05disks\x18\x06 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\x12+\n" +
-	"\x11failback_obstacle\x18\a \x01(\tR\x10failbackObstacle\"\xd1\x02\n" +
+	"\x11failback_obstacle\x18\a \x01(\tR\x10failbackObstacle\x12\x14\n" +
+	"\x05power\x18\b \x01(\tR\x05power\x12\x18\n" +
+	"\astopped\x18\t \x01(\x03R\astopped\"\xd1\x02\n" +
 	"\fMachinePlace\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
