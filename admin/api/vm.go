@@ -5,6 +5,7 @@ package api
 type VMProtect struct {
 	Name    string `json:"name,omitempty" doc:"the VM's name in libvirt; with qmp, any name"`
 	All     bool   `json:"all,omitempty" doc:"instead of name: every VM that libvirt knows now or later, unless it is or was protected"`
+	UUIDs   string `json:"uuids,omitempty" doc:"instead of name: the VMs with these UUIDs, without dashes and separated by commas; with all, no new VM may be left out"`
 	Once    bool   `json:"once,omitempty" doc:"with all: do not protect later VMs, even if an earlier request asked for that"`
 	Machine string `json:"machine,omitempty" doc:"the name of the protected machine and its group; derived from name when absent"`
 
@@ -52,4 +53,21 @@ func (u UnprotectedVM) Text() string {
 		return "New VMs are not noticed: " + u.Reason
 	}
 	return "VM " + u.Name + " is not protected: " + u.Reason
+}
+
+// HostVMs lists the VMs of a libvirt daemon on a gateway's host, with the settings that earlier requests have given for it.
+type HostVMs struct {
+	Libvirt      string
+	Scratch      string
+	ScratchLimit int64
+	All          bool // new VMs are protected automatically
+	Items        []HostVM
+}
+
+// HostVM is a VM in HostVMs.
+type HostVM struct {
+	Name, UUID string
+	Protected  bool
+	Selectable bool   // VMProtect.UUIDs accepts it
+	Note       string // why it is not protected; empty for a new VM
 }

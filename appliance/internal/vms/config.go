@@ -24,7 +24,9 @@ func (s *Service) configOf(in api.VMProtect) (vm.Config, error) {
 		return c, api.At(field, fmt.Errorf("%w: %w", api.ErrInvalid, err))
 	}
 	switch {
-	case in.All == (in.Name != ""):
+	case in.UUIDs != "" && (in.Name != "" || in.QMP != "" || in.Machine != "" || in.Exclude != "" || in.Adopt):
+		return invalid("uuids", errors.New("uuids cannot be combined with name, qmp, machine, exclude or adopt"))
+	case in.UUIDs == "" && in.All == (in.Name != ""):
 		return invalid("name", errors.New("give either the name of a VM or --all"))
 	case in.All && (in.QMP != "" || in.Machine != "" || in.Exclude != ""):
 		return invalid("all", errors.New("--all cannot be combined with --qmp, --as or --exclude"))

@@ -36,17 +36,24 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 		return out, fmt.Errorf("%w: the gateway is starting or stopping", api.ErrUnavailable)
 	}
 	defer s.scheduleScan()
+	if in.UUIDs != "" && err == nil {
+		if err := s.checkSelection(in, domains); err != nil {
+			return out, err
+		}
+	}
 	if in.Once || in.All && err == nil { // the rule of a daemon that no longer exists can be removed
 		if err := s.setRule(config.Libvirt, in); err != nil {
 			return out, err
 		}
 	}
 	if err != nil {
-		return out, api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s",
-			api.Step("check that libvirt runs on the gateway's host; to give the packaged gateway access to it", "sudo weir setup source"))
+		return out, noLibvirt(err)
 	}
 	if err := s.rememberDaemon(config.Libvirt, in); err != nil {
 		return out, err
+	}
+	if in.UUIDs != "" {
+		return s.protectSelected(ctx, in, domains)
 	}
 	if in.All {
 		return s.protectAll(ctx, in, domains), nil
@@ -64,6 +71,11 @@ func (s *Service) ProtectVMs(ctx context.Context, in api.VMProtect) (out api.VMP
 	}
 	p, err := s.protect(ctx, cmp.Or(in.Machine, s.machineOf(config), s.requestedName(domains[i])), in, domains[i])
 	return api.VMProtectResult{Items: []api.Protection{p}}, err
+}
+
+func noLibvirt(err error) error {
+	return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s",
+		api.Step("check that libvirt runs on the gateway's host; to give the packaged gateway access to it", "sudo weir setup source"))
 }
 
 // machineOf returns the name under which a VM has an active protector, or "".

@@ -27,6 +27,8 @@ type coverage struct {
 	reason  string // why it is not copied
 	exempt  bool   // a request for all VMs must leave it alone
 	lost    bool   // its machine expects rounds, but has no protector
+	stopped bool   // an operator has stopped its protection
+	away    bool   // its machine has left this host, so the VM is outdated
 }
 
 // coverageOf looks a VM up by its UUID, because a rebuilt VM has the name of an earlier one. The caller holds mu.
@@ -40,6 +42,10 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		if c.machine == "" && identity == d.UUID {
 			c.machine = machine
 		}
+	}
+	if s.outdated(d, c.machine) {
+		c.reason, c.exempt, c.away = "it is outdated, because its machine has moved to the standby site", true, true
+		return c
 	}
 	if g := s.claimed(d.UUID); g != nil && !running && s.protectors[g.GetName()] == nil && !s.protects(g) {
 		return coverage{reason: "it has the UUID of machine " + describe.GroupName(g) + "; to continue that machine here, protect the VM with --adopt", exempt: true}
@@ -58,12 +64,23 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		c.reason, c.exempt = err.Error(), true
 	case running || p.Ended():
 		c.reason, c.exempt, c.copied = fmt.Sprintf("machine %s exists already, in state %s", c.machine, p.State), true, !p.Ended()
+		c.stopped = p.State == api.ProtectionStopped && (other == "" || other == d.UUID)
 	case s.active(c.machine) != nil || other != "" && other != d.UUID:
 		c.reason, c.exempt = fmt.Sprintf("its protection was ended, and the name %s now belongs to another machine", c.machine), true
 	default:
 		c.reason, c.lost = fmt.Sprintf("the settings of machine %s are lost; to protect it again, repeat its command weir protect vm", c.machine), true
 	}
 	return c
+}
+
+// outdated reports whether a VM is the copy that a failover or a move has left behind. The caller holds mu.
+func (s *Service) outdated(d vm.Domain, machine string) bool {
+	if g := s.claimed(d.UUID); g != nil {
+		m := g.GetMachine()
+		return m.GetLive() != nil && m.GetHome().GetGateway() == s.proc.CertName && !s.protects(g) && !s.guards[machine].Replaced
+	}
+	guard, guarded := s.guards[machine] // while the cluster has not answered
+	return guarded && guard.VM.UUID == d.UUID && !guard.Replaced
 }
 
 // protectAll leaves the VMs alone that are or were protected, so that it neither changes their settings nor undoes a
@@ -90,6 +107,7 @@ func (s *Service) protectAll(ctx context.Context, in api.VMProtect, domains []vm
 
 // setRule makes a request for all VMs the rule of its daemon, or removes that rule if the request is for once. The caller holds mu.
 func (s *Service) setRule(uri string, in api.VMProtect) error {
+	in.UUIDs = ""
 	in.Reuse, in.Adopt = false, false // a later VM must not overwrite a group that happens to have its name
 	return s.changeHost(func(h hostRecord) {
 		if in.Once {
@@ -184,7 +202,7 @@ func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain
 			if _, err := s.protect(ctx, s.unusedName(d, identities), rule, d); err != nil {
 				list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: err.Error(), Failed: true})
 			}
-		} else if !c.copied {
+		} else if !c.copied && !c.away {
 			list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: c.reason, Failed: c.lost})
 		}
 	}
