@@ -65,12 +65,12 @@ func ExamineInSandbox(ctx context.Context, role service.Role) []Finding {
 	c.Data = role.Data()
 	if role == service.Provider {
 		c.NBD, c.ISCSI = c.ServeNBD, c.ServeISCSI
-	} else if role == service.Gateway || !c.Listens() {
+	} else if role.IsGateway() || !c.Listens() {
 		c.Listen = config.Off
 	}
 	r.limits()
 	r.ports(c)
-	if role == service.Gateway {
+	if role.IsGateway() {
 		r.providers(ctx, c)
 	}
 	r.access(ctx, c)
@@ -101,6 +101,9 @@ func (r *report) providers(ctx context.Context, c config.Config) {
 
 // setUpAgain is the advice for everything that weir setup arranges.
 func setUpAgain() string {
+	if slices.Contains(service.Configured(), service.SecondGateway) {
+		return api.Step("to repair the set-up", "weir setup standby", "weir setup source")
+	}
 	if slices.Contains(service.Configured(), service.Provider) {
 		return api.Step("to repair the set-up", "weir setup standby")
 	}

@@ -1,7 +1,10 @@
 // Package setup prepares a libvirt host on which the Debian package is installed. A source host runs a gateway. A standby host runs a
 // provider node, and a gateway that protects the machines after a failover.
 //
-// [Source] and [Standby] only inspect the computer, and return the changes that are missing. They keep no record of their own, so a
+// A host can have both roles, so that two sites protect each other. It then runs two gateways, because each direction is a cluster of
+// its own: a single cluster would lose its majority together with a site.
+//
+// [Source] and [Standby] only inspect the computer, and return the changes that are missing. They keep no record of their progress, so a
 // repeated set-up resumes an interrupted one, repairs a damaged one, and otherwise does nothing. Settings that an administrator has
 // made are kept.
 //

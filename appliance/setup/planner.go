@@ -33,11 +33,13 @@ type planner struct {
 	Options
 	user, qemu    service.Account
 	node, gateway *settings
-	sockets       []string // patterns of the sockets that QEMU must be able to use
+	otherGateway  *settings    // of the role that is not being set up; it need not exist
+	sockets       []string     // patterns of the sockets that QEMU must be able to use
+	sourceGateway service.Role // set only for a host with both roles
 	changes       []Change
 }
 
-func newPlanner(ctx context.Context, o Options) (*planner, error) {
+func newPlanner(ctx context.Context, o Options, role hostRole) (*planner, error) {
 	if !service.Manageable() {
 		return nil, fmt.Errorf("%w: the set-up must run as root, on a computer with systemd", api.ErrInvalid)
 	}
@@ -59,13 +61,13 @@ func newPlanner(ctx context.Context, o Options) (*planner, error) {
 	if p.node, err = loadSettings(service.Provider); err != nil {
 		return nil, err
 	}
-	if p.gateway, err = loadSettings(service.Gateway); err != nil {
+	if err := p.loadGateways(role); err != nil {
 		return nil, err
 	}
-	if err := checkAddress(o.Address); err != nil {
+	if err := cmp.Or(checkAddress(o.Address), checkConsoleHost(o.Console)); err != nil {
 		return nil, err
 	}
-	p.Name, err = chooseName(o.Name, cmp.Or(p.node.identity, p.gateway.identity))
+	p.Name, err = chooseName(o.Name, cmp.Or(p.node.identity, p.gateway.identity, p.otherGateway.identity))
 	return p, err
 }
 

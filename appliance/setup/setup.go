@@ -30,7 +30,6 @@ const (
 const (
 	cloneSocket = "/var/lib/weir-clones/nbd.sock"
 	nodePort    = "8481"
-	secondAdmin = "127.0.0.1:8479" // of a gateway beside a node
 	tokenLife   = time.Hour
 	leaderWait  = time.Minute
 )
@@ -41,6 +40,7 @@ type Options struct {
 	Scratch string
 	Address string // HOST or HOST:PORT at which source hosts reach the node
 	Standby string // directory for standby disks
+	Console string // opens the admin ports to the network: the host name or address that browsers use, or AutoHost
 
 	ReplaceStandby bool // the standby host that the gateway has joined is lost
 
@@ -60,13 +60,9 @@ type Change struct {
 
 // Source returns the changes that make this computer a source host. The token may be empty if its gateway has already joined.
 func Source(ctx context.Context, o Options, token string) ([]Change, error) {
-	p, err := newPlanner(ctx, o)
+	p, err := newPlanner(ctx, o, sourceHost)
 	if err != nil {
 		return nil, err
-	}
-	if p.node.exists {
-		return nil, api.Advise(fmt.Errorf("%w: this computer runs a provider node, so it cannot be a source host", api.ErrConflict),
-			"%s", api.Step("to complete or repair its set-up", "weir setup standby"))
 	}
 	if err := p.checkToken(token); err != nil {
 		return nil, err
@@ -83,6 +79,7 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 			return nil, err
 		}
 	}
+	p.linkSource(sourceHost)
 	p.libvirtAccess()
 	if err := p.configureGateway(); err != nil {
 		return nil, err
@@ -103,11 +100,14 @@ func (p *planner) checkToken(token string) error {
 	t, err := enroll.Parse(token)
 	switch {
 	case token == "":
-		return api.Advise(fmt.Errorf("%w: this computer has not joined a cluster, so it needs a token", api.ErrInvalid), "%s", tokenAdvice)
+		return api.Advise(fmt.Errorf("%w: this computer is not a source host yet, so it needs a token", api.ErrInvalid), "%s", tokenAdvice)
 	case err != nil:
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s", tokenAdvice)
 	case t.Role != string(certs.Gateway):
 		return api.Advise(fmt.Errorf("%w: the token is for the role %s, and not for a gateway", api.ErrInvalid, t.Role), "%s", tokenAdvice)
+	case p.node.exists && p.node.identity != nil && p.node.belongsTo(t):
+		return api.Advise(fmt.Errorf("%w: this computer runs a provider node of the token's cluster, so the copies of its VMs would be lost together with it", api.ErrConflict),
+			"%s", api.Step("to get a token of the other site, run on a host there", "weir setup standby"))
 	case gateway.identity != nil && !gateway.belongsTo(t) && !p.ReplaceStandby:
 		return api.Advise(otherCluster(gateway), "if its standby host is lost, repeat the command with --replace-standby, which keeps the protections and settings")
 	}
@@ -120,15 +120,16 @@ func otherCluster(gateway *settings) error {
 
 // Standby returns the changes that make this computer a standby host.
 func Standby(ctx context.Context, o Options) ([]Change, error) {
-	p, err := newPlanner(ctx, o)
+	p, err := newPlanner(ctx, o, standbyHost)
 	if err != nil {
 		return nil, err
 	}
 	node, gateway := p.node, p.gateway
-	if gateway.identity != nil && (node.identity == nil || node.identity.Identity.Cluster != gateway.identity.Identity.Cluster) {
+	if gateway.identity != nil && !sameCluster(node, gateway) {
 		return nil, api.Advise(otherCluster(gateway), "if that cluster and the gateway's data are no longer needed, stop the service, move %s and %s away, and repeat the command",
 			gateway.role.Data(), gateway.role.ConfigFile())
 	}
+	p.linkSource(standbyHost)
 	p.libvirtAccess()
 	if err := p.configureNode(); err != nil {
 		return nil, err
@@ -138,7 +139,6 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 		local = net.JoinHostPort("127.0.0.1", port)
 	}
 	if !gateway.exists {
-		gateway.set("admin", scalar(secondAdmin))
 		gateway.set("providers", list(local))
 	}
 	if err := p.configureGateway(); err != nil {
@@ -212,8 +212,18 @@ func (p *planner) configureGateway() error {
 		g.set("nbd", scalar(config.Off))
 		g.set("iscsi", scalar(config.Off))
 	}
-	scratch := filepath.Clean(cmp.Or(p.Scratch, g.Scratch, DefaultScratch))
-	if scratch != g.Scratch && scratch != DefaultScratch {
+	if err := p.configureAdmin(g); err != nil {
+		return err
+	}
+	standard := DefaultScratch
+	if g.role == service.SecondGateway {
+		standard += "2"
+	}
+	scratch := filepath.Clean(cmp.Or(p.Scratch, g.Scratch, standard))
+	if scratch == p.otherGateway.Scratch {
+		return api.Advise(fmt.Errorf("%w: %s is the scratch directory of %s", api.ErrInvalid, scratch, p.otherGateway.role.Unit()), "nothing was changed; give another one with --scratch")
+	}
+	if scratch != g.Scratch && scratch != standard {
 		if err := checkNewDirectory("--scratch", scratch); err != nil {
 			return err
 		}
@@ -231,6 +241,9 @@ func (p *planner) configureNode() error {
 	if n.exists && n.DiskPlaces == nil {
 		return api.Advise(fmt.Errorf("%w: gateways may choose any path for a standby disk on this node, so it is unsafe to give the node more rights", api.ErrConflict),
 			"list the directories and devices of its standby disks as disk_places in %s, and repeat the command", n.role.ConfigFile())
+	}
+	if err := p.configureAdmin(n); err != nil {
+		return err
 	}
 	address := p.Address
 	if !n.exists {

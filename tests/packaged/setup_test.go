@@ -33,7 +33,7 @@ func TestSetUp(t *testing.T) {
 	source.run("weir cluster join --data /tmp/other --name gw2 " + token)
 	source.run("weir setup source " + token)
 	source.run("weir setup source --dry-run "+token, unchanged)
-	source.fails("weir setup standby", "another cluster")
+	source.run("weir setup standby --dry-run", "in addition to its present role", "weir-gateway2")
 	source.run("weir status", "weir gw1 (gateway): ok")
 	source.fails(asNobody+"env HOME=/ weir status", "not authorized")
 	standby.run("weir status; weir protect list", "weir p1 (provider")

@@ -56,9 +56,9 @@ func (s *Port) Start(backend admin.Backend) error {
 	if l, err = s.adminTLS(l); err != nil {
 		return errors.Join(err, plain.Close())
 	}
-	page := "http://" + pageHost(l.Addr()) + "/"
+	page := "http://" + pageHost(l.Addr(), s.proc.Config.Hosts) + "/"
 	if s.web != nil {
-		page = "https://" + pageHost(l.Addr()) + "/"
+		page = "https://" + pageHost(l.Addr(), s.proc.Config.Hosts) + "/"
 	}
 	log := s.proc.Log.With("room", "admin")
 	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
@@ -77,7 +77,7 @@ func (s *Port) Start(backend admin.Backend) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	endpoint := admin.Endpoint{Address: pageHost(l.Addr())}
+	endpoint := admin.Endpoint{Address: pageHost(l.Addr(), s.proc.Config.Hosts)}
 	if s.web != nil {
 		endpoint.Certificate = s.web.PEM
 	}
@@ -116,14 +116,17 @@ func (s *Port) adminListener() (net.Listener, error) {
 	return daemon.Listen("admin", s.proc.Config.Admin)
 }
 
-// pageHost returns the address at which a browser reaches a. A wildcard address is replaced by the host name.
-func pageHost(a net.Addr) string {
+// pageHost returns the address at which a browser reaches a. A wildcard address is replaced by the first of hosts, or else by the
+// computer's name.
+func pageHost(a net.Addr, hosts []string) string {
 	t, ok := a.(*net.TCPAddr)
 	if !ok || !t.IP.IsUnspecified() {
 		return a.String()
 	}
 	h, err := os.Hostname()
-	if err != nil {
+	if len(hosts) > 0 {
+		h = hosts[0]
+	} else if err != nil {
 		h = "localhost"
 	}
 	return net.JoinHostPort(strings.ToLower(h), strconv.Itoa(t.Port))

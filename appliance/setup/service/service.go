@@ -18,15 +18,32 @@ import (
 // User is the user and the group that run the services.
 const User = "weir"
 
-// Role names a service by the command that it runs.
+// Role names a service.
 type Role string
 
-// The roles. Up is a gateway and a provider node in one process.
+// The roles. Up is a gateway and a provider node in one process. SecondGateway exists only on a host that is both a source
+// host and a standby host, and belongs to the cluster that was set up later.
 const (
 	Up       Role = "up"
 	Gateway  Role = "gateway"
 	Provider Role = "provider"
+
+	SecondGateway Role = "gateway2"
 )
+
+// SourceLink is a symbolic link on a host with two gateways. It leads to the data directory of the one that protects the host's own VMs.
+const SourceLink = "/var/lib/weir/source"
+
+// SourceGateway returns the gateway to which SourceLink leads, or "".
+func SourceGateway() Role {
+	if target, _ := os.Readlink(SourceLink); Role(target).IsGateway() {
+		return Role(target)
+	}
+	return ""
+}
+
+// IsGateway reports whether the service runs weir gateway.
+func (r Role) IsGateway() bool { return r == Gateway || r == SecondGateway }
 
 // Unit returns the name of the systemd unit.
 func (r Role) Unit() string { return "weir-" + string(r) + ".service" }
@@ -49,7 +66,7 @@ func (r Role) Enabled(ctx context.Context) bool {
 
 // Configured returns the roles that have a configuration file. Only root and User can see those.
 func Configured() []Role {
-	return slices.DeleteFunc([]Role{Up, Gateway, Provider}, func(r Role) bool {
+	return slices.DeleteFunc([]Role{Up, Gateway, SecondGateway, Provider}, func(r Role) bool {
 		_, err := os.Stat(r.ConfigFile())
 		return err != nil
 	})

@@ -28,7 +28,7 @@ type options struct {
 func Command() *cobra.Command {
 	o := &options{Options: setup.Options{InitCluster: initCluster, Join: join, ActAsOwner: cli.ActAsOwner}}
 	const common = "\n\nRun it as root, after installing the package. It lists its changes first, and asks if it runs at a terminal. It keeps your\n" +
-		"own settings, and can be repeated at any time."
+		"own settings, and can be repeated at any time. A host can have both roles, so that two sites protect each other."
 	standby := &cobra.Command{Use: "standby", Short: "Prepare this libvirt host to keep and start the copies of VMs", Args: cobra.NoArgs, RunE: o.standby,
 		Long:    "Starts a provider node, and a gateway for machines that have failed over. Prints the line to run on each source host." + common,
 		Example: "  weir setup standby\n  weir setup standby --address dr.example.com --standby /data/standby"}
@@ -44,6 +44,8 @@ func Command() *cobra.Command {
 	f := c.PersistentFlags()
 	f.StringVar(&o.Name, "name", "", "`NAME` of this host in the cluster (default: its host name)")
 	f.StringVar(&o.Scratch, "scratch", "", "new or empty `DIR` for the data that guests overwrite during a round (default "+setup.DefaultScratch+")")
+	f.StringVar(&o.Console, "console", "", "open the web console to the network, with TLS; browsers reach it at `HOST`, or else at its address on the default route")
+	f.Lookup("console").NoOptDefVal = setup.AutoHost
 	f.BoolVar(&o.yes, "yes", false, "do not ask")
 	f.BoolVar(&o.dryRun, "dry-run", false, "only list the changes")
 	c.AddCommand(standby, source)
@@ -75,6 +77,7 @@ func (o *options) standby(c *cobra.Command, _ []string) error {
 		return err
 	}
 	return output.Print(c, false, nil, func(p *output.Printer) {
+		showConsoles(p, c.CommandPath(), setup.StandbyConsoles(c.Context()))
 		p.Line("This standby host is ready. Firewalls must let the source hosts connect to %s.", strings.Join(addresses, " and "))
 		p.Line("Run this line on each source host before %s, and keep it secret:", output.Time(token.Expires))
 		p.Line("  weir setup source %s", shell.Word(token.Token))
@@ -96,6 +99,7 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 		return err
 	}
 	return output.Print(c, false, nil, func(p *output.Printer) {
+		showConsoles(p, c.CommandPath(), setup.SourceConsoles(c.Context()))
 		if o.ReplaceStandby {
 			p.Line("This source host uses the new standby host. A machine has no recovery point until it is copied again. To see the progress:")
 			p.Line("  weir protect list")
