@@ -36,7 +36,7 @@ type Runs interface {
 	Screenshot(ctx context.Context, plan, id, groupID string) ([]byte, error)
 }
 
-// PlanCutovers moves the machines of a recovery plan. Only gateways offer it.
+// PlanCutovers moves the machines of a recovery plan. A gateway moves only its own.
 type PlanCutovers interface {
 	// CutoverPlan fences no group before all are verified. Calling it again continues an interrupted or failed move.
 	CutoverPlan(ctx context.Context, in api.PlanCutoverRequest, report func(api.Progress)) (api.Run, error)

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/target/shell"
@@ -60,6 +61,8 @@ func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 // FailbackRequest starts or continues a failback at a node, or authorizes it at a gateway.
 type FailbackRequest struct {
 	FailbackScope
+	Selection // at a node, and only with a plan
+
 	To   []string `json:"to,omitempty" doc:"at a node: NEW or OLD=NEW, to return machines to the gateway of a replacement host"`
 	Hold bool     `json:"hold,omitempty" doc:"at a node: only copy; the machines are shut down after a request without this field"`
 
@@ -111,7 +114,23 @@ var stageTexts = map[string]string{
 }
 
 // Text returns the stage and its meaning.
-func (r FailbackRun) Text() string { return r.Stage + "; " + stageTexts[r.Stage] + r.Reason }
+func (r FailbackRun) Text() string {
+	text := r.Stage + "; " + stageTexts[r.Stage] + r.Reason
+	if names := r.LeftOut(); len(names) > 0 && r.Reason == "" {
+		text += "; left at the standby site: " + strings.Join(names, ", ")
+	}
+	return text
+}
+
+// LeftOut returns the names of the machines without which the failback has continued.
+func (r FailbackRun) LeftOut() (names []string) {
+	for _, m := range r.Machines {
+		if m.LeftOut != "" {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
 
 // Progress sums up the current tasks. Its field Waiting has the first error.
 func (r FailbackRun) Progress() Progress {
@@ -134,6 +153,7 @@ type FailbackMachine struct {
 	Progress Progress     `json:"progress,omitzero" doc:"the current task"`
 	Error    string       `json:"error,omitempty" doc:"why a task has failed; it is retried"`
 	Unsent   UnsentWrites `json:"unsent,omitzero"`
+	LeftOut  string       `json:"left_out,omitempty" doc:"why it stays at the standby site, although the other machines return"`
 }
 
 // UnsentWrites are the blocks in which a machine's original images differed from a snapshot before a failback overwrote them.

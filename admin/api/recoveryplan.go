@@ -229,4 +229,5 @@ type PlanFailoverRequest struct {
 type PlanCutoverRequest struct {
 	Plan string   `path:"plan"`
 	Skip []string `query:"skip" doc:"GATEWAY/GROUP whose machine is not started or checked; it is cut over all the same; may be repeated"`
+	Selection
 }

@@ -34,7 +34,7 @@ var (
 		Summary: "What a failover of a plan would do with each machine; at a provider", Role: Admin})
 
 	CutoverPlan = declare[api.PlanCutoverRequest, api.Run]("cutoverPlan", "POST /recovery/plans/{plan}/cutover", Spec{
-		Summary: "Cut over all groups of a plan and have their machines started, or continue doing so; at a gateway", Long: true})
+		Summary: "Cut over the groups of a plan and start their machines, or continue doing so; at a provider, or at a gateway for its own groups", Long: true})
 
 	StopRun = declare[StopRunIn, api.Run]("stopRun", "POST /recovery/plans/{plan}/stop", Spec{
 		Summary: "End a plan's drill and remove its machines; at a provider", Long: true,

@@ -48,6 +48,9 @@ var listLimits = map[string]int{
 	"HostReport.sent":         listedInRecord,
 	"HostRecord.unprotected":  listedInRecord,
 
+	// At most one for each recovery plan.
+	"ExchangeFailbacksReply.moves": 1 << 10,
+
 	// Listed in full: creating an object beyond the limit is refused.
 	"StatusReply.groups":        MaxGroups,
 	"ReportReply.groups":        MaxGroups,

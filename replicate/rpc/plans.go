@@ -2,7 +2,8 @@ package rpc
 
 // The values of MovePlanRequest.Action.
 const (
-	MovePrepare = "prepare"
-	MoveCancel  = "cancel"
-	MoveStart   = "start"
+	MovePrepare  = "prepare"
+	MoveCancel   = "cancel"
+	MoveStart    = "start"
+	MoveExchange = "exchange"
 )

@@ -175,12 +175,15 @@ func (x *ChangePlansReply) GetVersion() uint64 {
 type MovePlanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`       // empty: the answering node
-	Gateway       string                 `protobuf:"bytes,2,opt,name=gateway,proto3" json:"gateway,omitempty"` // the calling gateway, which must own every group of the plan
+	Gateway       string                 `protobuf:"bytes,2,opt,name=gateway,proto3" json:"gateway,omitempty"` // the calling gateway, which can move only its own groups
 	Plan          string                 `protobuf:"bytes,3,opt,name=plan,proto3" json:"plan,omitempty"`
-	Check         bool                   `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`  // only describe the plan's move
-	Action        string                 `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"` // prepare (before the cutover), cancel (after a rollback) or start (after the cutover)
-	Disks         []string               `protobuf:"bytes,6,rep,name=disks,proto3" json:"disks,omitempty"`   // for prepare: the IDs of the standby disks that the cutover will detach
-	Skip          []string               `protobuf:"bytes,7,rep,name=skip,proto3" json:"skip,omitempty"`     // for start: the groups whose machines are skipped
+	Check         bool                   `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`      // only describe the plan's move
+	Action        string                 `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`     // prepare (before the cutover), cancel (after a rollback), start (after the cutover), or exchange
+	Disks         []string               `protobuf:"bytes,6,rep,name=disks,proto3" json:"disks,omitempty"`       // for prepare: the IDs of the standby disks that the cutover will detach
+	Skip          []string               `protobuf:"bytes,7,rep,name=skip,proto3" json:"skip,omitempty"`         // for start: the groups whose machines are skipped
+	Machines      string                 `protobuf:"bytes,8,opt,name=machines,proto3" json:"machines,omitempty"` // with hosts, the admin API's Selection; both empty: the whole plan
+	Hosts         string                 `protobuf:"bytes,10,opt,name=hosts,proto3" json:"hosts,omitempty"`
+	Report        []byte                 `protobuf:"bytes,9,opt,name=report,proto3" json:"report,omitempty"` // for exchange: JSON of the gateway's progress in a move that a node has started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -264,9 +267,32 @@ func (x *MovePlanRequest) GetSkip() []string {
 	return nil
 }
 
+func (x *MovePlanRequest) GetMachines() string {
+	if x != nil {
+		return x.Machines
+	}
+	return ""
+}
+
+func (x *MovePlanRequest) GetHosts() string {
+	if x != nil {
+		return x.Hosts
+	}
+	return ""
+}
+
+func (x *MovePlanRequest) GetReport() []byte {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 type MovePlanReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           []byte                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"` // the move in the JSON form of the admin API's Run, without hypervisors, networks, checks and disks
+	Run           []byte                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`            // the move in the JSON form of the admin API's Run, without hypervisors, networks, checks and disks
+	Orders        []byte                 `protobuf:"bytes,2,opt,name=orders,proto3" json:"orders,omitempty"`      // for exchange, in place of run: JSON; only the caller's machines
+	Selected      bool                   `protobuf:"varint,3,opt,name=selected,proto3" json:"selected,omitempty"` // the selection was applied; nodes of release 0.4.0 and earlier ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,6 +332,20 @@ func (x *MovePlanReply) GetRun() []byte {
 		return x.Run
 	}
 	return nil
+}
+
+func (x *MovePlanReply) GetOrders() []byte {
+	if x != nil {
+		return x.Orders
+	}
+	return nil
+}
+
+func (x *MovePlanReply) GetSelected() bool {
+	if x != nil {
+		return x.Selected
+	}
+	return false
 }
 
 type ExchangeFailbacksRequest struct {
@@ -363,6 +403,7 @@ func (x *ExchangeFailbacksRequest) GetReport() []byte {
 type ExchangeFailbacksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         []byte                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"` // JSON; only the caller's machines
+	Moves         []string               `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"` // the plans whose moves wait for the caller's cutovers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -404,6 +445,13 @@ func (x *ExchangeFailbacksReply) GetState() []byte {
 	return nil
 }
 
+func (x *ExchangeFailbacksReply) GetMoves() []string {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
 var File_plans_proto protoreflect.FileDescriptor
 
 const file_plans_proto_rawDesc = "" +
@@ -416,7 +464,7 @@ const file_plans_proto_rawDesc = "" +
 	"\x12ChangePlansRequest\x121\n" +
 	"\achanges\x18\x01 \x03(\v2\x17.weir.v1.DocumentChangeR\achanges\",\n" +
 	"\x10ChangePlansReply\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\x04R\aversion\"\xab\x01\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\"\xf5\x01\n" +
 	"\x0fMovePlanRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\agateway\x18\x02 \x01(\tR\agateway\x12\x12\n" +
@@ -424,14 +472,21 @@ const file_plans_proto_rawDesc = "" +
 	"\x05check\x18\x04 \x01(\bR\x05check\x12\x16\n" +
 	"\x06action\x18\x05 \x01(\tR\x06action\x12\x14\n" +
 	"\x05disks\x18\x06 \x03(\tR\x05disks\x12\x12\n" +
-	"\x04skip\x18\a \x03(\tR\x04skip\"!\n" +
+	"\x04skip\x18\a \x03(\tR\x04skip\x12\x1a\n" +
+	"\bmachines\x18\b \x01(\tR\bmachines\x12\x14\n" +
+	"\x05hosts\x18\n" +
+	" \x01(\tR\x05hosts\x12\x16\n" +
+	"\x06report\x18\t \x01(\fR\x06report\"U\n" +
 	"\rMovePlanReply\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\fR\x03run\"L\n" +
+	"\x03run\x18\x01 \x01(\fR\x03run\x12\x16\n" +
+	"\x06orders\x18\x02 \x01(\fR\x06orders\x12\x1a\n" +
+	"\bselected\x18\x03 \x01(\bR\bselected\"L\n" +
 	"\x18ExchangeFailbacksRequest\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x16\n" +
-	"\x06report\x18\x02 \x01(\fR\x06report\".\n" +
+	"\x06report\x18\x02 \x01(\fR\x06report\"D\n" +
 	"\x16ExchangeFailbacksReply\x12\x14\n" +
-	"\x05state\x18\x01 \x01(\fR\x05state2\xe5\x01\n" +
+	"\x05state\x18\x01 \x01(\fR\x05state\x12\x14\n" +
+	"\x05moves\x18\x02 \x03(\tR\x05moves2\xe5\x01\n" +
 	"\x05Plans\x12E\n" +
 	"\vChangePlans\x12\x1b.weir.v1.ChangePlansRequest\x1a\x19.weir.v1.ChangePlansReply\x12<\n" +
 	"\bMovePlan\x12\x18.weir.v1.MovePlanRequest\x1a\x16.weir.v1.MovePlanReply\x12W\n" +

@@ -33,7 +33,7 @@ type PlansClient interface {
 	// ChangePlans changes documents atomically. It returns ErrExists if a document does not have the expected hash. Without changes, it only
 	// returns the current version. Only nodes may call it.
 	ChangePlans(ctx context.Context, in *ChangePlansRequest, opts ...grpc.CallOption) (*ChangePlansReply, error)
-	// MovePlan runs the steps of a cutover of all of a plan's groups. It is a gateway's only access to a plan. The node that the request
+	// MovePlan runs the steps of a cutover of a plan's groups. It is a gateway's only access to a plan. The node that the request
 	// names answers it.
 	MovePlan(ctx context.Context, in *MovePlanRequest, opts ...grpc.CallOption) (*MovePlanReply, error)
 	// ExchangeFailbacks reports a gateway's progress in its failbacks, and returns their state. Any node answers it.
@@ -85,7 +85,7 @@ type PlansServer interface {
 	// ChangePlans changes documents atomically. It returns ErrExists if a document does not have the expected hash. Without changes, it only
 	// returns the current version. Only nodes may call it.
 	ChangePlans(context.Context, *ChangePlansRequest) (*ChangePlansReply, error)
-	// MovePlan runs the steps of a cutover of all of a plan's groups. It is a gateway's only access to a plan. The node that the request
+	// MovePlan runs the steps of a cutover of a plan's groups. It is a gateway's only access to a plan. The node that the request
 	// names answers it.
 	MovePlan(context.Context, *MovePlanRequest) (*MovePlanReply, error)
 	// ExchangeFailbacks reports a gateway's progress in its failbacks, and returns their state. Any node answers it.

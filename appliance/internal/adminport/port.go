@@ -77,7 +77,7 @@ func (s *Port) Start(backend admin.Backend) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	endpoint := admin.Endpoint{Address: pageHost(l.Addr(), s.proc.Config.Hosts)}
+	endpoint := admin.Endpoint{Address: pageHost(l.Addr(), nil)} // agents verify the port's own certificate, and a configured name may be that of a proxy
 	if s.web != nil {
 		endpoint.Certificate = s.web.PEM
 	}
