@@ -1,5 +1,7 @@
 package api
 
+import "strings"
+
 // SiteStage is the state of a site in one word.
 type SiteStage string
 
@@ -58,3 +60,17 @@ type Situation struct {
 
 	Explains []string `json:"explains,omitempty" doc:"the firing alerts that only follow from an incident, each as RULE SUBJECT"`
 }
+
+// URL returns Link as a full address, given that of the daemon's console. It returns "" if there is none.
+func (s Situation) URL(page string) string {
+	switch {
+	case !strings.HasPrefix(s.Link, "/"):
+		return s.Link
+	case page == "":
+		return ""
+	}
+	return strings.TrimSuffix(page, "/") + s.Link
+}
+
+// AllGateways is the subject of the alert that no gateway is online.
+const AllGateways = "all"

@@ -16,7 +16,7 @@ type Space struct {
 	SizeBytes    uint64   `json:"size_bytes"`
 	FreeBytes    uint64   `json:"free_bytes"`
 	ReserveBytes uint64   `json:"reserve_bytes" doc:"the free space at which rounds, restores and first fills stop"`
-	GrowthBytes  float64  `json:"growth_bytes_per_second,omitempty" doc:"average over up to two hours, and in a site report over up to a week; absent if the usage has not grown"`
+	GrowthBytes  float64  `json:"growth_bytes_per_second,omitempty" doc:"average over up to two hours, and in a site report over up to ten days; absent if the usage has not grown"`
 	FullSeconds  float64  `json:"full_in_seconds,omitempty" doc:"time until no space is free, at that growth"`
 }
 

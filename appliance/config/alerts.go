@@ -80,8 +80,9 @@ type SMTP struct {
 	PasswordFile string   `yaml:"password_file"`
 	From         string   `yaml:"from"`
 	To           []string `yaml:"to"`
-	Hello        string   `yaml:"hello"` // name for EHLO; default: the host name
-	OAuth        OAuth    `yaml:"oauth"` // if set, PasswordFile holds the client secret
+	Report       string   `yaml:"report"` // one of ReportIntervals
+	Hello        string   `yaml:"hello"`  // name for EHLO; default: the host name
+	OAuth        OAuth    `yaml:"oauth"`  // if set, PasswordFile holds the client secret
 }
 
 // OAuth configures how tokens for an SMTP login are obtained (RFC 6749, section 4.4). The zero value selects login by
@@ -91,6 +92,9 @@ type OAuth struct {
 	ClientID string `yaml:"client_id"`
 	Scope    string `yaml:"scope"`
 }
+
+// ReportIntervals are the values of SMTP.Report. The empty one sends no report.
+var ReportIntervals = []string{"", "daily", "weekly"}
 
 // SMTPModes are the values of SMTP.TLS.
 var SMTPModes = []string{"starttls", "tls", "off"}
@@ -124,6 +128,9 @@ func (s *SMTP) check() error {
 	}
 	if !slices.Contains(SMTPModes, s.TLS) {
 		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: TLS is %q, want starttls, tls or off", s.Server, s.TLS), "tls"))
+	}
+	if !slices.Contains(ReportIntervals, s.Report) {
+		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: report is %q, want daily or weekly", s.Server, s.Report), "report"))
 	}
 	if s.TLS == Off && s.User != "" {
 		errs = append(errs, in(fmt.Errorf("alerts: mail server %s: a password is not sent without TLS", s.Server), "tls"))

@@ -34,11 +34,14 @@ const patience = time.Second
 
 // Watch keeps the latest measurements. The zero value is ready.
 type Watch struct {
-	probes map[string]*probe         // by path
-	trends map[uint64]forecast.Trend // by device
+	probes  map[string]*probe         // by path
+	trends  map[uint64]forecast.Trend // by device
+	hourly  map[uint64]forecast.Trend // likewise, with one sample an hour
+	sampled time.Time                 // when hourly got its last samples
 
-	mu     sync.Mutex // also guards the fields of the probes
-	latest []api.Space
+	mu       sync.Mutex // also guards the fields of the probes
+	latest   []api.Space
+	longTerm []api.Space
 }
 
 // probe is the latest measurement of one path.
@@ -53,6 +56,13 @@ func (w *Watch) Latest() []api.Space {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.latest
+}
+
+// LongTerm is like Latest, with the growth of up to ten days, in which nightly jobs and the expiry of points even out.
+func (w *Watch) LongTerm() []api.Space {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.longTerm
 }
 
 // Measure describes each file system once, under the first of its places. Calls must not overlap.
@@ -80,6 +90,23 @@ func (w *Watch) Measure(now time.Time, places []Place) {
 		}
 	}
 	w.latest, w.trends = all, trends
+	w.extrapolateHourly(now, index)
+}
+
+// extrapolateHourly derives longTerm from latest. index has the position of each device in them.
+func (w *Watch) extrapolateHourly(now time.Time, index map[uint64]int) {
+	due, hourly := now.Sub(w.sampled) >= time.Hour, map[uint64]forecast.Trend{}
+	w.longTerm = make([]api.Space, len(w.latest))
+	for device, i := range index {
+		s, trend := w.latest[i], w.hourly[device]
+		if due {
+			trend.Add(now, s.SizeBytes-s.FreeBytes)
+			w.sampled = now
+		}
+		s.GrowthBytes, s.FullSeconds = 0, 0
+		w.longTerm[i], hourly[device] = trend.Extrapolate(s), trend
+	}
+	w.hourly = hourly
 }
 
 // startProbes measures each path in a goroutine of its own, unless the previous one is still blocked in the kernel.

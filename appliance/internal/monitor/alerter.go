@@ -3,6 +3,7 @@ package monitor
 import (
 	"context"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -41,10 +42,12 @@ type Alerter struct {
 	saving sync.Mutex // locked before mu
 	mu     struct {
 		sync.Mutex
-		engine   *alerts.Engine
-		groupOf  func(rule, subject string) string // as of the latest evaluation
-		facts    *alerts.Facts                     // likewise; never modified
-		mismatch map[string]string
+		engine    *alerts.Engine
+		groupOf   func(rule, subject string) string // as of the latest evaluation
+		facts     *alerts.Facts                     // likewise; never modified
+		mismatch  map[string]string
+		incidents incidentLog
+		reported  time.Time // see alerts.State
 	}
 }
 
@@ -73,31 +76,52 @@ func (a *Alerter) Start() error {
 			a.Evaluate(time.Now())
 		}
 	})
+	if a.proc.Role == api.RoleGateway || a.proc.Role == api.RoleProvider {
+		a.proc.Closers.Every("report of the host", alertsEvery, (&hostPublisher{Alerter: a}).publish)
+	}
 	return nil
 }
 
 // Evaluate evaluates all rules once, and sends and publishes the changes.
 func (a *Alerter) Evaluate(now time.Time) {
-	f := a.facts(now)
+	st, site := a.overview.judgedStatus()
+	f := a.facts(now, st)
 	seen, groupOf := alerts.Evaluate(f), alerts.GroupsOf(&f.Status)
 	a.mu.Lock()
+	a.hearHosts(f)
 	a.mu.groupOf, a.mu.facts = groupOf, f
 	a.mu.engine.SetOwnRules(a.lagRules(f.Status.Groups))
 	changes := a.mu.engine.Step(now, seen)
 	told := a.mu.engine.Notifications(now, changes)
-	for _, m := range a.mu.engine.Messages(a.proc.DisplayName(), now, told) { // under mu, so that saved state has each message as either unsent or queued
+	announced := maps.Clone(a.mu.incidents.announced)
+	messages := slices.Concat(a.mu.engine.Messages(a.proc.DisplayName(), now, told), a.mu.incidents.mails(now, &f.Status, site, a.mu.engine, told))
+	changed := len(changes)+len(told)+len(messages) > 0 || !maps.Equal(announced, a.mu.incidents.announced)
+	for _, m := range messages { // under mu, so that saved state has each message as either unsent or queued
 		a.Sender.Send(m)
 	}
 	a.mu.Unlock()
-	if len(changes)+len(told) > 0 {
+	if changed {
 		a.save()
 	}
+	a.mailReport(now)
 	for _, c := range changes {
 		level, kind, text := "info", "alert.resolved", c.Alert.Rule.Name+" resolved; it was: "+c.Alert.Text
 		if c.Status == alerts.StatusFiring {
 			level, kind, text = c.Alert.Rule.Level, "alert.firing", c.Alert.Rule.Name+": "+c.Alert.Text
 		}
 		a.proc.Publish(api.Event{Level: level, Kind: kind, Text: text, Group: groupOf(c.Alert.Rule.Name, c.Alert.Subject)})
+	}
+}
+
+// hearHosts passes the reports of the other daemons to the engine, the sender and f. The last ones remain in force while the cluster
+// does not answer. The caller holds mu.
+func (a *Alerter) hearHosts(f *alerts.Facts) {
+	if seen, _, _ := a.overview.cluster.Latest(); seen != nil && !a.proc.HasGateway() {
+		f.Relayed = relayedAlerts(otherHosts(seen, a.proc.CertName))
+		a.mu.engine.SetRelayed(f.Relayed)
+		a.Sender.Outbox.SetPeers(mailPeers(seen, a.proc.CertName))
+	} else if a.mu.facts != nil {
+		f.Relayed = a.mu.facts.Relayed
 	}
 }
 
@@ -135,8 +159,8 @@ func (a *Alerter) lagRules(groups []api.Group) map[string]alerts.Rule {
 	return out
 }
 
-func (a *Alerter) facts(now time.Time) *alerts.Facts {
-	f := &alerts.Facts{Now: now, Status: a.overview.Status(), Lag: make(map[string]api.Lag),
+func (a *Alerter) facts(now time.Time, st api.Status) *alerts.Facts {
+	f := &alerts.Facts{Now: now, Status: st, Lag: make(map[string]api.Lag),
 		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
 	if a.proc.HasGateway() {
 		for _, g := range a.groups.Serving() {

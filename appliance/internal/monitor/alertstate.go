@@ -26,7 +26,7 @@ const (
 func (a *Alerter) restore() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.mu.mismatch = make(map[string]string)
+	a.mu.mismatch, a.mu.incidents.announced = make(map[string]string), make(map[string]alerts.Announced)
 	dir := filepath.Join(a.proc.Config.Data, daemon.AdminDir)
 	path := filepath.Join(dir, alertsFile)
 	if err := a.proc.Files.MkdirAll(dir); err != nil {
@@ -48,6 +48,9 @@ func (a *Alerter) restore() error {
 	for k, v := range s.Mismatch {
 		a.mu.mismatch[k] = v
 	}
+	maps.Copy(a.mu.incidents.announced, s.Announced)
+	a.mu.reported = s.Reported
+	a.Sender.Outbox.Record(s.Sent...)
 	a.Sender.Resume(s.Waiting)
 	return nil
 }
@@ -66,7 +69,8 @@ func (a *Alerter) persist() error {
 	a.mu.Lock()
 	s := a.mu.engine.State()
 	s.Mismatch = maps.Clone(a.mu.mismatch)
-	s.Waiting = a.Sender.Waiting()
+	s.Waiting, s.Sent = a.Sender.Waiting(), a.Sender.Outbox.Sent()
+	s.Announced, s.Reported = maps.Clone(a.mu.incidents.announced), a.mu.reported
 	a.mu.Unlock()
 	return a.proc.Files.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), s)
 }

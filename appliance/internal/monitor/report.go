@@ -4,8 +4,19 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/sitereport"
+	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+const (
+	reportHour       = 7           // in the daemon's time zone
+	reportAfterStart = time.Minute // until the hosts have made contact
+	secondsPerDay    = 24 * 60 * 60
 )
 
 // SiteReport implements admin.Alerter.
@@ -15,8 +26,9 @@ func (a *Alerter) SiteReport() (api.SiteReport, error) {
 		return api.SiteReport{}, err
 	}
 	st := a.overview.Status()
-	var storage []api.ReportStorage
-	for _, s := range st.Space {
+	seen, _, _ := a.overview.cluster.Latest()
+	storage := hostStorage(otherHosts(seen, a.proc.CertName))
+	for _, s := range a.overview.space.LongTerm() {
 		storage = append(storage, api.ReportStorage{Host: st.Node, Space: s})
 	}
 	return siteReport(&st, list, storage), nil
@@ -49,4 +61,59 @@ func siteReport(st *api.Status, list api.MachineList, storage []api.ReportStorag
 		return cmp.Compare(cmp.Or(a.FullSeconds, math.Inf(1)), cmp.Or(b.FullSeconds, math.Inf(1)))
 	})
 	return out
+}
+
+// hostStorage returns the file systems that other hosts have reported.
+func hostStorage(hosts []*rpc.HostRecord) (out []api.ReportStorage) {
+	for _, h := range hosts {
+		list := h.GetReport().GetSpace()
+		for _, s := range list[:min(len(list), hostSpacesMax)] {
+			space := api.Space{Path: plainLine(s.GetPath(), hostNameMax), Uses: strings.Split(plainLine(s.GetUses(), hostNameMax), ","),
+				SizeBytes: s.GetSize(), FreeBytes: s.GetFree(), ReserveBytes: s.GetReserve(), GrowthBytes: float64(s.GetGrowthPerDay()) / secondsPerDay}
+			if space.GrowthBytes > 0 {
+				space.FullSeconds = float64(space.FreeBytes) / space.GrowthBytes
+			}
+			out = append(out, api.ReportStorage{Host: h.GetName(), Space: space})
+		}
+	}
+	return out
+}
+
+// lastDue returns the latest time up to now at which the daily or the weekly report was due.
+func lastDue(now time.Time, every string) time.Time {
+	due := time.Date(now.Year(), now.Month(), now.Day(), reportHour, 0, 0, 0, now.Location())
+	for due.After(now) || every == api.ReportWeekly && due.Weekday() != time.Monday {
+		due = due.AddDate(0, 0, -1)
+	}
+	return due
+}
+
+// mailReport queues the reports that have become due, also while the daemon was stopped.
+func (a *Alerter) mailReport(now time.Time) {
+	a.mu.Lock()
+	if a.mu.reported.IsZero() || a.mu.reported.Sub(now) > 24*time.Hour { // the first start, or a clock that was wrong
+		a.mu.reported = now
+	}
+	last := a.mu.reported
+	a.mu.Unlock()
+	if !lastDue(now, api.ReportDaily).After(last) || now.Sub(a.proc.Started) < reportAfterStart {
+		return
+	}
+	r, err := a.SiteReport()
+	if err != nil { // the daemon is stopping
+		return
+	}
+	text := sitereport.Text(r)
+	if page := a.proc.Addresses().Page; page != "" {
+		text += "\n" + api.Step("The current report", strings.TrimSuffix(page, "/")+"/report") + "\n"
+	}
+	a.mu.Lock()
+	for _, every := range []string{api.ReportDaily, api.ReportWeekly} {
+		if due := lastDue(now, every); due.After(last) {
+			a.Sender.MailReport(every, alerts.Letter(a.proc.DisplayName(), now, "report", due.Format(time.DateOnly), "Report: "+r.Summary, text))
+		}
+	}
+	a.mu.reported = now
+	a.mu.Unlock()
+	a.save()
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/bucket"
+	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -187,6 +188,32 @@ func (s *Overview) componentHealth(st *api.Status) api.Health {
 
 // Status implements admin.Overview.
 func (s *Overview) Status() api.Status {
+	st, _ := s.judgedStatus()
+	return st
+}
+
+// judgedStatus returns the status, and the verdict from which its situation comes.
+func (s *Overview) judgedStatus() (api.Status, judge.SiteVerdict) {
+	st := s.gatherStatus()
+	list, err := s.Machines()
+	if err != nil || st.Cluster == nil && !list.Stale { // the daemon is starting, or has reached the cluster since st was gathered
+		return st, judge.SiteVerdict{}
+	}
+	seen, _, _ := s.cluster.Latest()
+	pages := map[string]string{}
+	for _, h := range seen.GetHosts() {
+		if h.GetRole() == rights.Node {
+			pages[h.GetName()] = h.GetPage()
+		}
+	}
+	facts := st
+	facts.Node = s.proc.CertName // as the cluster's records name this daemon
+	site := judge.Site(&facts, list, pages)
+	st.Situation = site.Situation
+	return st, site
+}
+
+func (s *Overview) gatherStatus() api.Status {
 	st := api.Status{
 		Version: s.version, Role: s.proc.Role, Node: s.proc.DisplayName(), Started: s.proc.Started, Now: s.proc.Clock.Now(), Data: s.proc.Config.Data,
 		Addresses: s.proc.Addresses(), Alerts: s.alerts.firing(), Pair: s.Pair(),
@@ -263,13 +290,21 @@ func bucketHealth(n *raftstore.Node) api.Health {
 	return api.Health{State: api.HealthOK}
 }
 
-// contactHealth returns degraded health for the first gateway that has stopped contacting the cluster.
+// contactHealth returns degraded health if gateways have stopped contacting the cluster.
 func (s *Overview) contactHealth(st *api.Status) api.Health {
 	if h := s.cluster.FaultHealth(api.FaultMajority); h.State != api.HealthOK {
 		return h // this comes first, because a failover needs a majority
 	}
 	if missed := api.MissedGateways(st.Groups); len(missed) > 0 {
-		return api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: missed[0].Text(), Action: missed[0].Action(st.Plans)}
+		h := api.Health{State: api.HealthDegraded, Rule: api.RuleGatewaySilent, Reason: missed[0].Text(), Action: missed[0].Action(st.Plans)}
+		var others []string
+		for _, m := range missed[1:] {
+			others = append(others, m[0].Gateway.Name)
+		}
+		if len(others) > 0 {
+			h.Reason += "; also unreachable: " + api.ShortList(others, describe.NamesMax)
+		}
+		return h
 	}
 	return api.Health{State: api.HealthOK}
 }

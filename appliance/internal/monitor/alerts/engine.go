@@ -29,13 +29,20 @@ type Alert struct {
 	Value   float64   // latest
 	Text    string
 	Action  string
-	Told    bool // receivers were notified that it fires
+	Told    bool   // receivers were notified that it fires
+	Held    bool   // it has not been mailed, although Told is set; see ForMail
+	Host    string // the daemon from which it is relayed, or ""
 
-	fine time.Time // when its value fell to Clear or below; zero while it is above
+	observed  time.Time // when its value was last seen above Clear
+	explained time.Time // when an incident last explained it
+	fine      time.Time // when its value fell to Clear or below; zero while it is above
 }
 
 // Firing reports whether the alert has fired and is not yet resolved.
 func (a *Alert) Firing() bool { return !a.Fired.IsZero() && a.Ended.IsZero() }
+
+// Active reports whether the alert is firing, and its cause has not ended.
+func (a *Alert) Active() bool { return a.Firing() && a.fine.IsZero() }
 
 // CurrentText returns Text, with a note if the alert is only waiting for ClearFor to pass.
 func (a *Alert) CurrentText() string {
@@ -68,6 +75,7 @@ type Engine struct {
 	ended []Alert // oldest first
 
 	silences []Silence
+	relayed  map[key]Relayed
 }
 
 type key struct{ rule, subject string }
@@ -88,9 +96,11 @@ func (e *Engine) SetOwnRules(bySubject map[string]Rule) { e.own = bySubject }
 // observation counts as healthy, unless it is marked as unknown (see unknownValue).
 func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 	at, blind := make(map[key]bool), make(map[key]bool)
+	relayed := make(map[key]bool)
+	out = e.stepRelayed(now, relayed)
 	for _, o := range seen {
 		r, ok := e.rules[o.Rule]
-		if !ok {
+		if !ok || relayed[key{o.Rule, o.Subject}] {
 			continue
 		}
 		if own := e.own[o.Subject]; own.Name == r.Name {
@@ -107,7 +117,7 @@ func (e *Engine) Step(now time.Time, seen []Observation) (out []Change) {
 		}
 	}
 	for k, a := range e.open {
-		if kept := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !kept {
+		if kept := a.Firing() && (blind[k] || blind[key{rule: k.rule}]); !at[k] && !relayed[k] && !kept {
 			if c := e.observeHealthy(now, k, a); c != nil {
 				out = append(out, *c)
 			}
@@ -137,6 +147,7 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 		return e.observeHealthy(now, k, a)
 	}
 	a.Rule, a.Value, a.Text, a.Action, a.fine = r, o.Value, o.Text, o.Action, time.Time{}
+	a.observed, a.Host = now, ""
 	if a.Fired.IsZero() && now.Sub(a.Since) >= r.For {
 		a.Fired = now
 		return &Change{*a, StatusFiring}

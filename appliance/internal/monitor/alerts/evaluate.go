@@ -19,6 +19,7 @@ import (
 type Facts struct {
 	Now          time.Time
 	Status       api.Status
+	Relayed      []Relayed
 	Lag          map[string]api.Lag // by group
 	Mismatch     map[string]string  // description of a content mismatch, by group or node
 	Scrubs       map[string]string  // why a scheduled scrub is overdue, by what it reads
@@ -85,6 +86,9 @@ func Evaluate(f *Facts) (out []Observation) {
 func MarkClearing(st *api.Status, f Facts) {
 	f.Status = *st
 	seen := Evaluate(&f)
+	for _, r := range f.Relayed {
+		seen = append(seen, r.Observation)
+	}
 	for i, a := range st.Alerts {
 		st.Alerts[i].Clearing = !slices.ContainsFunc(seen, func(o Observation) bool {
 			return o.Rule == a.Rule && (o.Subject == a.Subject || o.Subject == "") && (math.IsNaN(o.Value) || o.Value > clearLevel(a.Limit))

@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -26,6 +27,10 @@ type Message struct {
 
 	// AliasOf is set in the copy of a message that is sent under a rule's alias. It is the name of that rule.
 	AliasOf string `json:"alias_of,omitempty"`
+
+	// Only mails have these fields. Mails of different nodes say the same if their Topic and State are equal.
+	Topic string `json:"topic,omitempty"`
+	State string `json:"state,omitempty"`
 }
 
 // messageVersion is incremented when a field changes its meaning.
@@ -50,8 +55,20 @@ func TestMessage(system string, now time.Time) Message {
 		Text: "this is a test of the alerts of " + system + ": nothing is wrong"}
 }
 
+// statusLetter marks a mail that is not about an alert. Its Subject and Text are sent as they are.
+const statusLetter = "letter"
+
+// Letter returns a mail about an incident, or a report.
+func Letter(system string, now time.Time, topic, state, subject, text string) Message {
+	return Message{Version: messageVersion, Status: statusLetter, System: system, Rule: topic, Level: "info", Since: now, At: now,
+		Subject: strings.TrimSuffix(subject, "."), Text: text, Topic: topic, State: state}
+}
+
 // subject returns the subject line of the mail for m.
 func (m *Message) subject() string {
+	if m.Status == statusLetter {
+		return fmt.Sprintf("[weir %s] %s", m.System, m.Subject)
+	}
 	if m.Subject == "" {
 		return fmt.Sprintf("[weir %s] %s: %s", m.System, m.Status, m.Rule)
 	}
@@ -60,6 +77,9 @@ func (m *Message) subject() string {
 
 // body returns the text of the mail for m.
 func (m *Message) body() string {
+	if m.Status == statusLetter {
+		return m.Text
+	}
 	if m.Status == StatusResolved {
 		return fmt.Sprintf("This problem is resolved: %s\n\n%s", m.Text, m.footer())
 	}

@@ -19,6 +19,8 @@ func NewReceiver(in api.ReceiverCreate) (Receiver, error) {
 		return nil, invalid("webhook_url", "give either a webhook or a mail server")
 	case isMail:
 		return newMailer(in)
+	case in.Report != "":
+		return nil, invalid("report", "only a mail receiver gets the report")
 	}
 	if u, err := url.Parse(in.WebhookURL); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, invalid("webhook_url", "the address of a webhook must begin with http:// or https://")
@@ -27,7 +29,7 @@ func NewReceiver(in api.ReceiverCreate) (Receiver, error) {
 }
 
 func newMailer(in api.ReceiverCreate) (Receiver, error) {
-	conf := config.SMTP{Server: in.MailServer, TLS: cmp.Or(in.TLS, config.SMTPModes[0]), User: in.User, From: in.From, To: in.To}
+	conf := config.SMTP{Server: in.MailServer, TLS: cmp.Or(in.TLS, config.SMTPModes[0]), User: in.User, From: in.From, To: in.To, Report: in.Report}
 	notAddress := func(s string) bool {
 		_, err := mail.ParseAddress(s)
 		return err != nil
@@ -41,6 +43,8 @@ func newMailer(in api.ReceiverCreate) (Receiver, error) {
 		return nil, invalid("password", "give both a user and a password, or neither")
 	case conf.TLS == config.Off && in.User != "":
 		return nil, invalid("tls", "a password is not sent without TLS")
+	case !slices.Contains(config.ReportIntervals, in.Report):
+		return nil, invalid("report", "the report is sent daily or weekly")
 	case notAddress(in.From):
 		return nil, invalid("from", "give the sender's mail address")
 	case len(in.To) == 0 || slices.ContainsFunc(in.To, notAddress):

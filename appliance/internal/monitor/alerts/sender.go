@@ -38,6 +38,8 @@ func Receivers(c config.Alerts) (out []Receiver) {
 // A message stays queued until it is delivered, is rejected or runs out of retries. The caller can persist the result
 // of Waiting across a restart, so that each message is sent at least once.
 type Sender struct {
+	Outbox Outbox
+
 	log     *slog.Logger
 	changed func() // called without a lock after a message has left its queue
 	pause   func(ctx context.Context, d time.Duration)
@@ -123,11 +125,33 @@ func (s *Sender) Close() {
 	s.wg.Wait()
 }
 
-// Send queues m for all receivers. A full queue drops its oldest message, other than the one being sent.
+// Send queues m for the mail receivers if it has a Topic, and otherwise for the webhooks. A full queue drops its oldest message, other
+// than the one being sent.
 func (s *Sender) Send(m Message) {
 	for _, l := range s.all() {
-		s.queue(l, m)
+		if _, isMail := l.to.(*mailer); isMail == (m.Topic != "") {
+			s.queue(l, m)
+		}
 	}
+}
+
+// MailReport queues m for the mail receivers that want a report at this interval.
+func (s *Sender) MailReport(every string, m Message) {
+	for _, l := range s.all() {
+		if to, ok := l.to.(*mailer); ok && to.conf.Report == every {
+			s.queue(l, m)
+		}
+	}
+}
+
+// Mailboxes identifies the recipients of each mail receiver for the other nodes.
+func (s *Sender) Mailboxes() (out []string) {
+	for _, l := range s.all() {
+		if to, ok := l.to.(*mailer); ok {
+			out = append(out, to.mailbox())
+		}
+	}
+	return out
 }
 
 func (s *Sender) queue(l *line, m Message) {
@@ -181,7 +205,7 @@ func (s *Sender) run(ctx context.Context, l *line) {
 			}
 			continue
 		}
-		err := s.try(ctx, l, m)
+		err := s.deliver(ctx, l, m)
 		if err != nil && ctx.Err() != nil {
 			return // the message stays queued
 		}
@@ -206,6 +230,26 @@ func (l *line) done() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = slices.Delete(l.waiting, 0, 1)
+}
+
+// deliver sends m, unless it is a mail that another node delivers before this node's turn.
+func (s *Sender) deliver(ctx context.Context, l *line, m Message) error {
+	to, isMail := l.to.(*mailer)
+	if !isMail || m.Topic == "" {
+		return s.try(ctx, l, m)
+	}
+	if delay := s.Outbox.delay(to.mailbox()); delay > 0 {
+		s.pause(ctx, min(delay, time.Until(m.At.Add(delay))))
+	}
+	mail := SentMail{Digest(to.mailbox(), m.Topic), m.State, m.At}
+	if s.Outbox.sentByPeer(mail) {
+		return nil
+	}
+	err := s.try(ctx, l, m)
+	if err == nil {
+		s.Outbox.Record(mail)
+	}
+	return err
 }
 
 // try sends one message, with at most sendTries attempts.

@@ -66,7 +66,7 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 		}
 		gateways[g.Gateway.Name], allSilent = true, allSilent && g.Gateway.State == api.GatewaySilent
 		if g.Gateway.State == api.GatewayUnknown {
-			out = append(out, unknownValue(api.RuleGatewaySilent, subject(g)), unknownValue(api.RuleGatewaySilent, allGateways))
+			out = append(out, unknownValue(api.RuleGatewaySilent, subject(g)), unknownValue(api.RuleGatewaySilent, api.AllGateways))
 		}
 	}
 	var texts []string
@@ -80,12 +80,14 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 	if len(texts) > gatewayNamesMax {
 		texts = append(texts[:gatewayNamesMax], fmt.Sprintf("and %d more", len(texts)-gatewayNamesMax))
 	}
-	return []Observation{unknownValue(api.RuleGatewaySilent, ""), {api.RuleGatewaySilent, allGateways, 1, "no gateway is online: " + strings.Join(texts, "; "),
-		api.Step("check this site's link first; then, for each site that is lost", "weir failover GATEWAY")}}
+	action := api.Step("check this site's link first; then, for each site that is lost", "weir failover GATEWAY")
+	if commands := api.FailoverCommands(plans, slices.Concat(api.MissedGateways(groups)...)); len(commands) > 0 {
+		action = api.Step("check this site's link first; if the hosts are lost, fail over their recovery plans, which starts their machines", commands...)
+	}
+	return []Observation{unknownValue(api.RuleGatewaySilent, ""), {api.RuleGatewaySilent, api.AllGateways, 1, "no gateway is online: " + strings.Join(texts, "; "), action}}
 }
 
 const (
-	allGateways     = "all" // subject of the combined alert
 	allGroups       = "all groups"
 	gatewayNamesMax = 5 // maximum number of gateways in the combined alert's text
 )
@@ -109,7 +111,7 @@ func observeHealth(st *api.Status, others []Observation) Observation {
 func isExplained(h api.Health, others []Observation) bool {
 	return h.State == api.HealthDegraded && slices.ContainsFunc(rules.All, func(r rules.Rule) bool {
 		wrong := func(o Observation) bool { return o.Rule == r.Name && o.Value >= 1 }
-		if r.AboutRecovery {
+		if r.AboutRecovery || r.Name == api.RuleGatewaySilent { // the loss of a host must not hide a fault of the node
 			return h.Rule == r.Name
 		}
 		return (r.Limit == 0 || r.Name == api.RuleQuota) && slices.ContainsFunc(others, wrong)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
 // stateVersion is the version of State; docs/formats/admin.md describes it.
@@ -20,6 +22,16 @@ type State struct {
 	Mismatch map[string]string `json:"mismatch"`
 	// Waiting holds the messages that are not yet delivered; see Sender.Waiting.
 	Waiting []Queue `json:"waiting,omitempty"`
+
+	Announced map[string]Announced `json:"announced,omitempty"` // by group ID
+	Sent      []SentMail           `json:"sent,omitempty"`
+	Reported  time.Time            `json:"reported,omitzero"` // the reports that were due until then have been queued
+}
+
+// Announced is the stage of an incident at which the mails have left a machine. It is empty after the end.
+type Announced struct {
+	Stage api.SiteStage `json:"stage"`
+	At    time.Time     `json:"at"`
 }
 
 // Queue holds the undelivered messages of one receiver. Receivers with the same name have one Queue each, in the order
@@ -40,10 +52,12 @@ type SavedAlert struct {
 	Value   float64   `json:"value"`
 	Text    string    `json:"text"`
 	Action  string    `json:"action,omitempty"`
+	Held    bool      `json:"held,omitempty"`
+	Host    string    `json:"host,omitempty"`
 }
 
 func saved(a *Alert) SavedAlert {
-	return SavedAlert{a.Rule.Name, a.Subject, a.Since, a.Fired, a.Ended, a.Told, a.Value, a.Text, a.Action}
+	return SavedAlert{a.Rule.Name, a.Subject, a.Since, a.Fired, a.Ended, a.Told, a.Value, a.Text, a.Action, a.Held, a.Host}
 }
 
 // State returns the engine's state for saving.
@@ -81,5 +95,6 @@ func (e *Engine) Restore(s State) error {
 }
 
 func (x *SavedAlert) alert(r Rule) *Alert {
-	return &Alert{Rule: r, Subject: x.Subject, Since: x.Since, Fired: x.Fired, Ended: x.Ended, Told: x.Told, Value: x.Value, Text: x.Text, Action: x.Action}
+	return &Alert{Rule: r, Subject: x.Subject, Since: x.Since, Fired: x.Fired, Ended: x.Ended, Told: x.Told, Value: x.Value, Text: x.Text, Action: x.Action,
+		Held: x.Held, Host: x.Host}
 }

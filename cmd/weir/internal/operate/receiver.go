@@ -46,6 +46,7 @@ func addReceiverCommand(r *cli.Remote) *cobra.Command {
 	f.StringVar(&secretFile, "secret-file", "", "`FILE` with the mail user's password, or the webhook's bearer token")
 	f.StringVar(&in.From, "from", "", "`ADDRESS` of the sender")
 	f.StringArrayVar(&in.To, "to", nil, "`ADDRESS` of a recipient; may be repeated")
+	f.StringVar(&in.Report, "report", "", "also mail the site report at this `INTERVAL`: daily or weekly")
 	c.MarkFlagsOneRequired("webhook", "mail-server")
 	return c
 }

@@ -46,7 +46,7 @@ func (p *section) shrink() bool {
 
 // showStatusWithin fits the status into width columns and height lines. Problems come first, and lists are shortened.
 func showStatusWithin(p *output.Printer, s api.Status, width, height int) {
-	parts := statusSections(s, width)
+	parts := statusSections(withoutConsequences(s), width)
 	total := func() (n int) {
 		for i := range parts {
 			n += parts[i].height()
@@ -170,6 +170,7 @@ func table(rows int, rest string, show func(*output.Printer)) section {
 // healthLines returns the lines that are always shown: the state, its reason, the advice and the addresses.
 func healthLines(s api.Status, headline api.Notice, width int) []string {
 	out := []string{fmt.Sprintf("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)}
+	out = append(out, situationLines(s, width)...)
 	if s.Health.Reason != "" {
 		out = append(out, wrap("  "+s.Health.Reason, width, 2)...)
 	}
@@ -229,9 +230,9 @@ func sortedBy[T any](list []T, first func(T) bool) []T {
 	return out
 }
 
-// nextAction returns the most urgent action for the operator, unless the health already shows one.
+// nextAction returns the most urgent action for the operator, unless the health or the situation already shows one.
 func nextAction(s api.Status) string {
-	if s.Health.Action != "" {
+	if s.Health.Action != "" || hasSiteStep(s) {
 		return ""
 	}
 	for _, a := range s.Alerts {

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,6 +59,10 @@ func Command() *cobra.Command {
 
 func showStatus(p *output.Printer, s api.Status) {
 	p.Line("weir %s (%s): %s", s.Node, s.Role.Words(), s.Health.State)
+	s = withoutConsequences(s)
+	for _, l := range situationLines(s, math.MaxInt) {
+		p.Line("%s", l)
+	}
 	headline, others := notices(s)
 	if s.Health.Reason != "" {
 		p.Line("  %s", s.Health.Reason)
@@ -189,7 +194,7 @@ func listVolumes(p *output.Printer, s api.Status) {
 // nextStep suggests the next step of a setup or a move. It returns "" if there is none, or if the health has more urgent advice.
 func nextStep(s api.Status) string {
 	switch {
-	case s.Health.Action != "", s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
+	case s.Health.Action != "", hasSiteStep(s), s.Role == api.RoleProvider, s.Pair != nil && s.Pair.Role == api.PairSecondary:
 		return ""
 	case len(s.Groups) == 1 && s.Groups[0].Elsewhere != nil:
 		return s.Groups[0].Elsewhere.Action()

@@ -1,0 +1,288 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// wording builds the Situation of some machines.
+type wording struct {
+	api.Situation
+	site    SiteVerdict
+	members []Member
+}
+
+func (v SiteVerdict) about(stage api.SiteStage, level string, members []Member) *wording {
+	w := &wording{Situation: api.Situation{Stage: stage, Level: level}, site: v, members: members}
+	for _, m := range members {
+		w.Hosts, w.Machines, w.Plan = append(w.Hosts, m.Home.Gateway), append(w.Machines, m.Name), cmp.Or(w.Plan, m.Plan)
+	}
+	slices.Sort(w.Hosts)
+	w.Hosts = slices.Compact(w.Hosts)
+	return w
+}
+
+// Describe states the situation of one or more machines that are at a stage of an incident. The stage "" describes its end.
+func (v SiteVerdict) Describe(stage api.SiteStage, members []Member) api.Situation {
+	w := v.about(stage, "warning", members)
+	switch stage {
+	case api.SiteHostLost:
+		w.hostLost()
+	case api.SiteFailingOver:
+		w.Text = sentence("the failover of plan " + w.Plan + " is starting machines at the standby site")
+		w.step(api.StepWait, "Show progress", planPage(w.Plan)+"/runs/"+url.PathEscape(v.plan(w.Plan).Active.ID), "recovery", "report", w.Plan)
+	case api.SiteNotStarted:
+		w.Level, w.Text = "error", sentence(w.machines("was", "were")+" failed over, but did not start or failed a check")
+		w.Advice = "The report of plan " + w.Plan + " shows the cause, if the plan has run. Remove the cause, and repeat the failover. Machines that already run are left alone."
+		w.failOver("Repeat the failover")
+	case api.SiteFailedOver:
+		w.Text = sentence("the failover has finished, and " + w.machines("is", "are") + " at the standby site")
+		w.Advice = w.standbyAdvice() + "Fail back when " + w.hosts("is", "are") + " online again, or to a replacement."
+		w.failBack(api.StepWait, "Prepare the failback")
+	case api.SiteHostBack:
+		w.Text = sentence(w.hosts("is", "are") + " online, and " + w.machines("is", "are") + " still at the standby site")
+		w.Advice = w.standbyAdvice() + "The copies at home are outdated, so do not start or resume them. A failback copies the changes home before it restarts the machines."
+		w.failBack(api.StepFailBack, "Fail back")
+	case api.SiteFailingBack, api.SiteFailbackStalled:
+		w.failingBack(v.failbackOf(members[0].GroupID))
+	default:
+		w.Level, w.Text = "info", sentence(w.machines("is", "are")+" at home, and "+w.hosts("is", "are")+" online")
+		if slices.ContainsFunc(members, func(m Member) bool { return m.State != api.MachineProtected }) {
+			w.Advice = "Protection has not caught up yet. An alert follows if it does not."
+		} else {
+			w.Advice = "Protection has resumed."
+		}
+	}
+	return w.Situation
+}
+
+func (w *wording) hostLost() {
+	w.Level, w.Text = "error", sentence(w.hosts("is", "are")+" unreachable, and "+w.machines("gets", "get")+" no new recovery points")
+	var oldest time.Time
+	for _, m := range w.members {
+		if t := cmp.Or(m.LastRound, m.Recovery.Time); !t.IsZero() && (oldest.IsZero() || t.Before(oldest)) {
+			oldest = t
+		}
+	}
+	w.Advice = "Check the power and the network, including the link of the standby site. If the machines are down and will not return soon, fail over."
+	if !oldest.IsZero() {
+		w.Advice += " Data written after " + oldest.Local().Format(time.DateTime+" MST") + " may then be lost."
+	}
+	if w.Plan == "" {
+		w.Advice += " Only a recovery plan starts machines, so create one first."
+		w.createPlan()
+		return
+	}
+	if others := slices.DeleteFunc(slices.Clone(w.members), func(m Member) bool { return m.Plan == w.Plan }); len(others) > 0 {
+		w.Advice += " " + sentence(w.site.about("", "", others).machines("is", "are")+" not in plan "+w.Plan+", and will not be started by it")
+	}
+	w.failOver("Fail over")
+}
+
+// selection returns the arguments and the query that select the plan's machines on the hosts concerned.
+func (w *wording) selection() (args []string, query string) {
+	args, query = []string{"--plan", w.Plan}, "?plan="+url.QueryEscape(w.Plan)
+	for _, host := range w.Hosts {
+		if slices.ContainsFunc(w.members, func(m Member) bool { return m.Home.Gateway == host && m.Plan == w.Plan }) {
+			args, query = append(args, "--host", host), query+"&host="+url.QueryEscape(host)
+		}
+	}
+	return args, query
+}
+
+func (w *wording) failOver(label string) {
+	args, query := w.selection()
+	if w.Stage == api.SiteNotStarted { // other machines of their hosts may still run at home
+		args, query = args[:2], "?plan="+url.QueryEscape(w.Plan)
+		for _, m := range w.members {
+			if m.Plan == w.Plan {
+				args, query = append(args, "--machine", m.Name), query+"&machine="+url.QueryEscape(m.Name)
+			}
+		}
+	}
+	w.step(api.StepFailOver, label, "/failover"+query, append([]string{"failover"}, args...)...)
+	w.atNode(w.site.plan(w.Plan).Node)
+}
+
+func (w *wording) failBack(step api.SiteStep, label string) {
+	first := w.members[0]
+	switch {
+	case !slices.ContainsFunc(w.members, func(m Member) bool { return m.Kind == api.SourceVM }): // weir failback returns only VMs
+		w.step(step, "Show how to return", "/machines/"+url.PathEscape(first.Name), "machine", "show", first.Name)
+		return
+	case w.site.status.Role != api.RoleProvider: // a gateway does not know the plan
+		w.step(step, label, "", "status")
+		w.Advice += " Start the failback at " + first.Live.Where() + "."
+	case w.Plan == "":
+		w.step(step, label, "/failback?machine="+url.QueryEscape(first.Name), "failback", first.Name)
+	case slices.ContainsFunc(w.site.Members, func(m Member) bool { return m.Plan == w.Plan && m.Away && !slices.Contains(w.Hosts, m.Home.Gateway) }):
+		args, query := w.selection()
+		w.step(step, label, "/failback"+query, append([]string{"failback"}, args...)...)
+	default:
+		w.step(step, label, "/failback?plan="+url.QueryEscape(w.Plan), "failback", "--plan", w.Plan)
+	}
+	w.atNode(first.Live.Node)
+}
+
+// standbyAdvice says what the failed-over machines lack.
+func (w *wording) standbyAdvice() (text string) {
+	if slices.ContainsFunc(w.members, func(m Member) bool { return m.Live.Domain == "" && m.Protector == "" }) {
+		text = "Start the machines that no plan has started. "
+	}
+	if slices.ContainsFunc(w.members, func(m Member) bool { return m.Protector == "" }) {
+		text += "A machine gets no new recovery points until a gateway on the standby host protects it. "
+	}
+	return text
+}
+
+func (w *wording) failingBack(r api.FailbackRun) {
+	w.Plan, w.Step, w.Label, w.Command = r.Plan, api.StepWait, "Show progress", r.Command()+" --status"
+	if w.Link = "/failback?plan=" + url.QueryEscape(r.Plan); r.Plan == "" {
+		w.Link = "/failback?machine=" + url.QueryEscape(r.Machine)
+	}
+	switch name := "the failback of " + r.Title(); {
+	case w.Stage == api.SiteFailbackStalled:
+		w.Level, w.Text, w.Step, w.Label = "error", sentence(name+" is held up"), api.StepRepair, "Show the cause"
+		w.Advice = sentence("machine "+r.Progress().Waiting) + " The failback continues when you have removed the cause."
+	case len(r.WaitsFor) > 0:
+		w.Hosts, w.Step, w.Label, w.Command = r.WaitsFor, api.StepFailBack, "Authorize the failback", r.Command()
+		w.Text, w.Advice = sentence(w.hosts("has", "have")+" not authorized "+name+" yet"), "The machines keep running at the standby site."
+		if st := w.site.status; st.Role == api.RoleProvider || !slices.Contains(r.WaitsFor, st.Node) {
+			w.At = "host " + r.WaitsFor[0]
+		}
+	case r.Stage == api.StageHeld:
+		w.Text, w.Step, w.Label, w.Command = sentence(name+" is ready to restart the machines at home"), api.StepFailBack, "Finish the failback", r.Command()
+		w.atNode(r.Node)
+	default:
+		w.Text = sentence(name + " is " + r.Text())
+	}
+}
+
+// routine states the situation of a site without an incident.
+func (v SiteVerdict) routine(list api.MachineList) api.Situation {
+	st := v.status
+	isCopying := func(m Member) bool { return m.Reason == firstCopyText }
+	copying, moved := v.filter(isCopying), v.filter(func(m Member) bool { return m.Away })
+	unknown := v.filter(func(m Member) bool { return m.State == api.MachineUnknown })
+	atRisk := v.filter(func(m Member) bool {
+		return m.State != api.MachineProtected && m.State != api.MachineUnknown && m.State != api.MachineMoved && !isCopying(m)
+	})
+	w := v.about(api.SiteProtected, "info", v.Members)
+	switch {
+	case list.Stale:
+		w.Stage, w.Level, w.Text = api.SiteUnknown, "error", "The cluster does not answer, so no new recovery points reach the standby site."
+		w.step(api.StepRepair, "Show the cluster", "/cluster", "doctor")
+	case len(atRisk) > 0:
+		w = v.about(api.SiteAtRisk, "warning", atRisk)
+		w.Text, w.Advice = sentence(w.machines("needs", "need")+" attention"), sentence("machine "+atRisk[0].Name+": "+atRisk[0].Reason)
+		w.step(api.StepRepair, "Show the problem", "/machines/"+url.PathEscape(atRisk[0].Name), "machine", "show", atRisk[0].Name)
+		if atRisk[0].Kind == "" {
+			w.step(api.StepRepair, "Show the problem", "/groups/"+atRisk[0].GroupID, "group", "show", atRisk[0].Group)
+		}
+	case len(copying) > 0:
+		w = v.about(api.SiteCopying, "info", copying)
+		w.Text = sentence(w.machines("is", "are") + " being copied for the first time, and cannot be recovered yet")
+		w.step(api.StepWait, "Show progress", "/machines/"+url.PathEscape(copying[0].Name), "machine", "list")
+	case st.Health.State != api.HealthOK:
+		w = v.about(api.SiteAtRisk, "warning", nil)
+		w.Text, w.Advice = "The site needs attention.", sentence(cmp.Or(st.Health.Reason, st.Health.State))
+		w.step(api.StepRepair, "Show the problem", "/alerts", "alert", "list")
+	case len(unknown) > 0:
+		w = v.about(api.SiteUnknown, "warning", unknown)
+		w.Text, w.Advice = sentence("it is not known whether "+w.machines("is", "are")+" protected"), sentence("machine "+unknown[0].Name+": "+unknown[0].Reason)
+	case len(moved) > 0:
+		w = v.about(api.SiteMoved, "info", moved)
+		w.Text, w.Advice = sentence(w.machines("was", "were")+" moved to the standby site"), w.standbyAdvice()+"A failback reverses the move."
+		w.failBack(api.StepFailBack, "Fail back")
+	case len(v.Members) == 0:
+		w.Stage, w.Text = api.SiteEmpty, "No machine is protected yet."
+		if w.step(api.StepProtect, "Protect machines", "/protect", "protect", "vm", "--all"); st.Role == api.RoleProvider {
+			w.At = "each source host"
+		}
+	default:
+		w.protected()
+	}
+	return w.Situation
+}
+
+func (w *wording) protected() {
+	st, text := w.site.status, w.machines("is", "are")+" protected"
+	unready := slices.IndexFunc(st.Plans, func(p api.PlanSummary) bool { return len(p.Readiness.Problems) > 0 })
+	undrilled := slices.IndexFunc(st.Plans, func(p api.PlanSummary) bool { return p.LastDrill == nil })
+	switch alert := slices.IndexFunc(st.Alerts, func(a api.Alert) bool { return !a.Clearing }); {
+	case unready >= 0:
+		p := st.Plans[unready]
+		w.Stage, w.Level, w.Plan, text = api.SiteAtRisk, "warning", p.Name, text+", but plan "+p.Name+" is not ready"
+		w.step(api.StepRepair, "Show the problem", planPage(p.Name), "recovery", "check", p.Name)
+	case alert >= 0:
+		w.Stage, w.Level, w.Advice, text = api.SiteAtRisk, "warning", sentence(st.Alerts[alert].Text), text+", but an alert needs attention"
+		w.step(api.StepRepair, "Show the problem", "/alerts", "alert", "list")
+	case st.Role == api.RoleProvider && len(st.Plans) == 0:
+		w.Stage, text = api.SiteUntested, text+", but there is no recovery plan"
+		w.createPlan()
+	case undrilled >= 0:
+		p := st.Plans[undrilled]
+		w.Stage, w.Plan, text = api.SiteUntested, p.Name, text+", but plan "+p.Name+" has not finished a drill"
+		if w.step(api.StepDrill, "Run a drill", "/drill?plan="+url.QueryEscape(p.Name), "drill", p.Name); p.Active != nil {
+			w.step(api.StepWait, "Show progress", planPage(p.Name)+"/runs/"+url.PathEscape(p.Active.ID), "recovery", "report", p.Name)
+		}
+		w.atNode(p.Node)
+	}
+	w.Text = sentence(text)
+}
+
+func (w *wording) createPlan() {
+	w.step(api.StepPlan, "Create a plan", "/recovery", "recovery", "draft")
+}
+
+func (w *wording) step(step api.SiteStep, label, link string, args ...string) {
+	w.Step, w.Label, w.Link, w.Command = step, label, link, "weir "+shell.Join(args...)
+}
+
+// atNode sends the reader to the node that has the plan's hypervisors, unless that is this daemon.
+func (w *wording) atNode(name string) {
+	if st := w.site.status; name != "" && (name != st.Node || st.Role != api.RoleProvider) {
+		w.At = "node " + name
+		if page := w.site.nodePages[name]; page != "" {
+			w.Link = strings.TrimSuffix(page, "/") + w.Link
+		}
+	}
+}
+
+// machines names or counts the machines, followed by the matching verb.
+func (w *wording) machines(singular, plural string) string {
+	if len(w.Machines) == 1 {
+		return "machine " + w.Machines[0] + " " + singular
+	}
+	return fmt.Sprintf("%d machines %s", len(w.Machines), plural)
+}
+
+// hosts is like machines.
+func (w *wording) hosts(singular, plural string) string {
+	switch n := len(w.Hosts); {
+	case n == 1:
+		return "host " + w.Hosts[0] + " " + singular
+	case n > describe.NamesMax:
+		return fmt.Sprintf("%d hosts %s", n, plural)
+	}
+	return "hosts " + english.WordSeries(w.Hosts, "and") + " " + plural
+}
+
+func planPage(name string) string { return "/recovery/" + url.PathEscape(name) }
+
+func sentence(text string) string {
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
+}

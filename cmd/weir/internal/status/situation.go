@@ -1,0 +1,45 @@
+package status
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// situationLines returns the site's situation and its next step. The status has better advice for a repair and for an empty site.
+func situationLines(st api.Status, width int) []string {
+	s := st.Situation
+	if s == nil || s.Stage == api.SiteEmpty || len(s.Machines) == 0 {
+		return nil
+	}
+	lines := wrap("  "+s.Text, width, 2)
+	if !hasSiteStep(st) {
+		return lines
+	}
+	label := strings.ToLower(s.Label)
+	if s.At != "" {
+		label += ", on " + s.At
+	}
+	lines = slices.Concat(lines, wrap("  "+s.Advice, width, 5), adviceLines("  next: ", api.Step(label, s.Command), width))
+	if link := s.URL(st.Addresses.Page); link != "" {
+		lines = append(lines, "        or open "+link)
+	}
+	return lines
+}
+
+func hasSiteStep(st api.Status) bool {
+	s := st.Situation
+	return s != nil && s.Step != "" && s.Step != api.StepRepair && s.Stage != api.SiteEmpty && s.Stage != api.SiteCopying
+}
+
+// withoutConsequences removes the alerts and the advice that the situation replaces.
+func withoutConsequences(st api.Status) api.Status {
+	if s := st.Situation; hasSiteStep(st) {
+		st.Alerts = slices.DeleteFunc(slices.Clone(st.Alerts), func(a api.Alert) bool { return slices.Contains(s.Explains, a.Rule+" "+a.Subject) })
+		if s.Stage == api.SiteHostLost && s.Plan != "" && st.Health.Rule == api.RuleGatewaySilent {
+			st.Health.Action = ""
+		}
+	}
+	return st
+}
