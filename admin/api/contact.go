@@ -135,13 +135,7 @@ func (m MissedGateway) Text() string {
 
 // Action returns the advice for the missing gateway. It offers those of the plans that contain one of its groups.
 func (m MissedGateway) Action(plans []PlanSummary) string {
-	affected := func(p PlanGroup) bool { return slices.ContainsFunc(m, func(g Group) bool { return g.ID == p.ID }) }
-	var commands []string
-	for _, p := range plans {
-		if slices.ContainsFunc(p.Groups, affected) {
-			commands = append(commands, "weir failover --plan "+shell.Word(p.Name))
-		}
-	}
+	commands := FailoverCommands(plans, m)
 	steps, text := []string{"check the gateway and the link"}, "if its site is lost, see what each group would lose, then fail over"
 	if len(commands) > 0 {
 		steps = append(steps, Step("if its site is lost, fail over its recovery plans, which starts their machines", commands...))
@@ -150,6 +144,22 @@ func (m MissedGateway) Action(plans []PlanSummary) string {
 	quoted := shell.Word(m[0].Gateway.Name)
 	return Steps(append(steps, Step(text, "weir failover "+quoted+" --dry-run", "weir failover "+quoted),
 		Step("if the gateway is retired", "weir cluster revoke "+quoted))...)
+}
+
+// FailoverCommands returns a command for each plan that has one of the lost groups. It leaves the machines of other hosts alone.
+func FailoverCommands(plans []PlanSummary, lost []Group) (commands []string) {
+	for _, p := range plans {
+		var hosts []string
+		for _, g := range p.Groups {
+			if slices.ContainsFunc(lost, func(l Group) bool { return l.ID == g.ID }) && !slices.Contains(hosts, g.Host) {
+				hosts = append(hosts, g.Host)
+			}
+		}
+		if len(hosts) > 0 {
+			commands = append(commands, p.FailoverCommand(hosts...))
+		}
+	}
+	return commands
 }
 
 // ContactLabel returns the standard term for a value of GatewayContact.State.

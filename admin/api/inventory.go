@@ -74,6 +74,7 @@ type MachinePlace struct {
 	Clone   string             `json:"clone,omitempty"`
 	Disks   []MachinePlaceDisk `json:"disks,omitempty"`
 	Point   Point              `json:"point,omitzero" doc:"the recovery point from which it started there"`
+	Planned bool               `json:"planned,omitempty" doc:"a planned move has brought it there, and not a failover"`
 	Since   time.Time          `json:"since,omitzero"`
 	Power   string             `json:"power,omitempty" enum:"running,paused" doc:"absent: off, or not known"`
 }

@@ -17,7 +17,7 @@ import (
 // Text returns the lines of a report.
 func Text(r api.SiteReport) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\nAs of %s.\n", r.Summary, r.Made.Format(time.DateTime+" MST"))
+	fmt.Fprintf(&b, "%s\nAs of %s.\n", r.Summary, api.TimeText(r.Made))
 	section := func(title string, lines []string) {
 		if len(lines) > 0 {
 			fmt.Fprintf(&b, "\n%s:\n", title)

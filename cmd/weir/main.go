@@ -108,7 +108,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
 	add("Manage and migrate storage", volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand(),
 		points.CloneCommand(), points.PinCommand(), recovery.MigrateCommand())
-	add("Monitor and verify", operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
+	add("Monitor and verify", status.ReportCommand(), operate.AlertCommand(), operate.EventsCommand(), operate.JobCommand(), operate.AuditCommand(),
 		standby.VerifyCommand(), standby.ScrubCommand())
 	add("Administer", cluster.Command(), pair.Command(), cluster.CertCommand(), operate.UserCommand(), operate.TokenCommand(),
 		operate.ContextCommand(), operate.BackupCommand(), image.Command())

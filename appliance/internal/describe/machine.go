@@ -71,7 +71,7 @@ func FailoverTerm(g *rpc.GroupStatus) uint64 {
 func Place(p *rpc.MachinePlace) api.MachinePlace {
 	at := p.GetPoint()
 	out := api.MachinePlace{Node: p.GetNode(), Host: p.GetHypervisor(), Domain: p.GetDomain(), Libvirt: p.GetLibvirt(), Clone: p.GetClone(),
-		Disks: placeDisks(p.GetDisks()), Since: Time(p.GetSince()),
+		Disks: placeDisks(p.GetDisks()), Since: Time(p.GetSince()), Planned: p.GetCutover(),
 		Point: api.Point{Timeline: at.GetTimeline(), End: at.GetEnd(), Digest: at.GetDigest(), Time: Time(at.GetTime())}}
 	if p.GetRunning() {
 		out.Power = rpc.SightingRunning

@@ -127,9 +127,11 @@ func (j *judgement) checkReplication() bool {
 	return false
 }
 
+const firstCopyText = "its first copy is not complete"
+
 func (j *judgement) addFirstCopy() {
 	j.out.Recovery.Loss = api.Loss{}
-	j.add(finding{effect: busy, text: "its first copy is not complete", next: j.detailsCommand()})
+	j.add(finding{effect: busy, text: firstCopyText, next: j.detailsCommand()})
 }
 
 // checkPoints checks that the newest recovery point is readable and recent, and that more can follow.

@@ -122,7 +122,7 @@ func (v SiteVerdict) stageOf(m api.MachineStatus, home hostState) api.SiteStage 
 		return ""
 	case running:
 		return api.SiteFailingOver
-	case m.Plan != "" && m.Live.Domain == "" && m.Protector == "" && (inPlan.LastFailover != "" || home != hostOnline):
+	case m.Plan != "" && m.Live.Domain == "" && m.Protector == "" && inPlan.LastFailover != api.ResultDefined:
 		return api.SiteNotStarted
 	case home == hostOnline:
 		return api.SiteHostBack
@@ -167,7 +167,7 @@ func (v SiteVerdict) plan(name string) api.PlanSummary {
 
 func (v SiteVerdict) failbackOf(groupID string) api.FailbackRun {
 	for _, r := range v.status.Failbacks {
-		if slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID }) {
+		if slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID && m.LeftOut == "" }) {
 			return r
 		}
 	}

@@ -76,7 +76,7 @@ func (w *wording) hostLost() {
 	}
 	w.Advice = "Check the power and the network, including the link of the standby site. If the machines are down and will not return soon, fail over."
 	if !oldest.IsZero() {
-		w.Advice += " Data written after " + oldest.Local().Format(time.DateTime+" MST") + " may then be lost."
+		w.Advice += " Data written after " + api.TimeText(oldest) + " may then be lost."
 	}
 	if w.Plan == "" {
 		w.Advice += " Only a recovery plan starts machines, so create one first."
@@ -196,7 +196,7 @@ func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	case st.Health.State != api.HealthOK:
 		w = v.about(api.SiteAtRisk, "warning", nil)
 		w.Text, w.Advice = "The site needs attention.", sentence(cmp.Or(st.Health.Reason, st.Health.State))
-		w.step(api.StepRepair, "Show the problem", "/alerts", "alert", "list")
+		w.step(api.StepRepair, "Show the problem", "/events", "alert", "list")
 	case len(unknown) > 0:
 		w = v.about(api.SiteUnknown, "warning", unknown)
 		w.Text, w.Advice = sentence("it is not known whether "+w.machines("is", "are")+" protected"), sentence("machine "+unknown[0].Name+": "+unknown[0].Reason)
@@ -226,7 +226,7 @@ func (w *wording) protected() {
 		w.step(api.StepRepair, "Show the problem", planPage(p.Name), "recovery", "check", p.Name)
 	case alert >= 0:
 		w.Stage, w.Level, w.Advice, text = api.SiteAtRisk, "warning", sentence(st.Alerts[alert].Text), text+", but an alert needs attention"
-		w.step(api.StepRepair, "Show the problem", "/alerts", "alert", "list")
+		w.step(api.StepRepair, "Show the problem", "/events", "alert", "list")
 	case st.Role == api.RoleProvider && len(st.Plans) == 0:
 		w.Stage, text = api.SiteUntested, text+", but there is no recovery plan"
 		w.createPlan()
@@ -242,7 +242,7 @@ func (w *wording) protected() {
 }
 
 func (w *wording) createPlan() {
-	w.step(api.StepPlan, "Create a plan", "/recovery", "recovery", "draft")
+	w.step(api.StepPlan, "Create a plan", "/plan-editor", "recovery", "new", "site")
 }
 
 func (w *wording) step(step api.SiteStep, label, link string, args ...string) {

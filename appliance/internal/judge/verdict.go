@@ -137,7 +137,9 @@ func (j *judgement) adviseReturn() {
 		out.Reason = out.Recovery.Reason
 		j.setNext(firstCommand(out.Recovery.Action), out.Live.Where())
 	case out.State == api.MachineFailedOver:
-		out.Reason = cmp.Or(out.Recovery.Reason, "it is protected at the standby site")
+		if out.Reason = out.Recovery.Reason; out.Reason == "" || out.Recovery.State == api.RecoveryPointsOnly { // it runs on its standby disks
+			out.Reason = "it is protected at the standby site"
+		}
 		j.setNext(firstCommand(out.Recovery.Action), "a gateway that can reach its disks")
 		if out.Kind == api.SourceVM {
 			j.setNext(j.recoveryCommand("failback"), out.Live.Where())

@@ -1,0 +1,2 @@
+// Package mailbox receives the mails of a test with aiosmtpd, an independent SMTP server.
+package mailbox
