@@ -49,6 +49,7 @@ type Backend struct {
 	Mover          Mover
 	Migrations     Migrations
 	Machines       Machines
+	Retirements    Retirements
 	Failbacks      Failbacks
 	FailbackRuns   FailbackRuns
 	Failovers      Failovers

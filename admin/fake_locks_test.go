@@ -21,3 +21,15 @@ func (f *fake) MinimumRetention(context.Context) (api.MinimumRetention, error) {
 func (f *fake) SetMinimumRetention(_ context.Context, in api.MinimumRetentionSet) (api.MinimumRetention, error) {
 	return api.MinimumRetention{Days: in.Days}, nil
 }
+
+func (f *fake) Defaults(context.Context) (api.Defaults, error) { return api.Defaults{}, nil }
+
+func (f *fake) SetDefaults(ctx context.Context, _ api.DefaultsSet) (api.Defaults, error) {
+	return f.Defaults(ctx)
+}
+
+func (f *fake) RetireMachine(_ context.Context, machine string, _ api.MachineRetire) (api.Retirement, error) {
+	return api.Retirement{Machine: machine}, nil
+}
+
+func (f *fake) CancelRetirement(context.Context, string) error { return nil }

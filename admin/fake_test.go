@@ -29,6 +29,7 @@ type allTopics interface {
 	Moments
 	Schedules
 	Retention
+	Retirements
 	Quotas
 	Locks
 	PointReader
@@ -69,7 +70,7 @@ func backendOf(f allTopics) Backend {
 	return Backend{
 		Overview: f, Keeper: f, Supporter: f, Alerter: f, Access: f, Groups: f, GroupSettings: f,
 		LagExplainer: f, Volumes: f, Importer: f, Answers: f, Packaging: f, Snapshots: f, PointNames: f,
-		Moments: f, Schedules: f, Retention: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
+		Moments: f, Schedules: f, Retention: f, Retirements: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
 		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
 		Machines: f, Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Cluster: f, Membership: f, Rights: f.Rights(),
 		Plans: f, Runs: f, PlanCutovers: f,

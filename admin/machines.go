@@ -19,8 +19,19 @@ type Machines interface {
 	SetMachine(ctx context.Context, group string, def api.MachineDefinition) (api.Machine, error)
 }
 
-func machineRoutes(m Machines) []*route {
+// Retirements retires machines. At a gateway, its methods return api.ErrForbidden.
+type Retirements interface {
+	// RetireMachine returns when the decision is durable. The deletions follow in the background. The call can be repeated.
+	RetireMachine(ctx context.Context, machine string, in api.MachineRetire) (api.Retirement, error)
+	CancelRetirement(ctx context.Context, machine string) error
+}
+
+func machineRoutes(m Machines, r Retirements) []*route {
 	return []*route{
+		jsonRoute(calls.RetireMachine, func(ctx context.Context, in calls.RetireMachineIn) (api.Retirement, error) {
+			return r.RetireMachine(ctx, in.Machine, in.Body)
+		}),
+		emptyRoute(calls.CancelRetirement, func(ctx context.Context, in calls.OfMachine) error { return r.CancelRetirement(ctx, in.Machine) }),
 		jsonRoute(calls.ListMachines, func(context.Context, calls.None) (api.MachineList, error) { return m.MachineList() }),
 		jsonRoute(calls.GetMachineStatus, func(_ context.Context, in calls.OfMachine) (api.MachineStatus, error) {
 			return m.MachineStatus(in.Machine)

@@ -14,6 +14,9 @@ type Retention interface {
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)
 	// SetRetention replaces a group's rule or, in a dry run, lists the points that it would delete.
 	SetRetention(ctx context.Context, group string, r api.RetentionSet) (api.RetentionPlan, error)
+	Defaults(ctx context.Context) (api.Defaults, error)
+	// SetDefaults returns api.ErrForbidden at a gateway.
+	SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Defaults, error)
 }
 
 // Quotas limits the space that a group's recovery points may use at the provider.
@@ -56,6 +59,12 @@ func retentionRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.SetRetention, func(ctx context.Context, in calls.ToGroup[api.RetentionSet]) (api.RetentionPlan, error) {
 			return b.Retention.SetRetention(ctx, in.Group, in.Body)
+		}),
+		jsonRoute(calls.GetDefaults, func(ctx context.Context, _ calls.None) (api.Defaults, error) {
+			return b.Retention.Defaults(ctx)
+		}),
+		jsonRoute(calls.SetDefaults, func(ctx context.Context, in calls.With[api.DefaultsSet]) (api.Defaults, error) {
+			return b.Retention.SetDefaults(ctx, in.Body)
 		}),
 		jsonRoute(calls.GetQuota, func(ctx context.Context, in calls.OfGroup) (api.Quota, error) {
 			return b.Quotas.Quota(ctx, in.Group)

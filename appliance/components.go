@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
+	"github.com/weirstor/weir/appliance/internal/ops/retire"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
@@ -54,6 +55,7 @@ func (s *System) API() admin.Backend {
 		IndexRebuilder: s.clusterNode,
 		Clones:         s.clones,
 		Machines:       s.machines,
+		Retirements:    s.retirements,
 		Pins:           s.pins,
 		Cluster:        s.membership, Membership: s.membership,
 		Rights:      s.membership.Rights(),
@@ -119,6 +121,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	}{s.plans, s.failbacks}
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
 	s.reverts = revert.New(groups)
+	s.retirements = &retire.Service{Proc: p, Cluster: c, Gate: nodeGate, Machines: s.machines, Groups: groups, Protections: s.protections, VMs: s.vms,
+		DropCopy: s.gateway.DropRetired}
 
 	s.overview, s.alerting = monitor.New(p, c, groups, s.frontends, Version())
 	s.overview.AddChecks(s.clusterNode.Health, s.clones.Health, s.failbacks.Health)

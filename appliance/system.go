@@ -34,6 +34,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
+	"github.com/weirstor/weir/appliance/internal/ops/retire"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
@@ -92,6 +93,7 @@ type System struct {
 	plans           *plans.Service
 	failbacks       *failbacks.Manager
 	planMover       *migration.PlanMover
+	retirements     *retire.Service
 	reverts         *revert.Handler
 	pair            *pairing.Service
 }
@@ -293,6 +295,7 @@ func (s *System) open(l restartState) error {
 		return err
 	}
 	s.machines.Start()
+	s.retirements.Start()
 	s.failovers.Watch()
 	s.plans.Start()
 	s.proc.Closers.Every("copy of the cluster's settings", cluster.PollInterval, s.clusterSettings.Sync)

@@ -13,13 +13,19 @@ func (g Group) Called(name string) bool {
 }
 
 // Group returns the group with the given name. It returns ErrNotFound if there is none, and ErrConflict if there are several, which
-// can happen at a provider.
+// can happen at a provider. The name of a VM counts only if no group is called so, and a retired machine only if no other one is.
 func (s Status) Group(name string) (Group, error) {
 	var found []Group
 	for _, g := range s.Groups {
 		if g.Called(name) {
 			found = append(found, g)
 		}
+	}
+	if len(found) == 0 && name != "" {
+		found = slices.DeleteFunc(slices.Clone(s.Groups), func(g Group) bool { return g.VMName != name })
+	}
+	if current := slices.DeleteFunc(slices.Clone(found), func(g Group) bool { return !g.FreeAt.IsZero() }); len(current) > 0 {
+		found = current
 	}
 	if own := slices.DeleteFunc(slices.Clone(found), func(g Group) bool { return g.Machine != name }); len(own) == 1 && s.Role == RoleProvider {
 		found = own
@@ -38,7 +44,7 @@ func (s Status) Group(name string) (Group, error) {
 
 // NameOf returns an unambiguous name for a group: its full name, or its UUID if several groups share that name.
 func (s Status) NameOf(g Group) string {
-	if _, err := s.Group(g.FullName()); err != nil || g.Name == "" {
+	if found, err := s.Group(g.FullName()); err != nil || found.ID != g.ID || g.Name == "" {
 		return g.ID
 	}
 	return g.FullName()

@@ -38,6 +38,9 @@ type Group struct {
 	Machine      string  `json:"machine,omitempty" doc:"the name of its machine in the cluster"`
 	RoundSeconds float64 `json:"round_seconds,omitempty" doc:"interval between the rounds of that machine; absent: hosts attach the volumes"`
 
+	VMName string    `json:"vm_name,omitempty" doc:"the present name of the machine's VM, if that differs"`
+	FreeAt time.Time `json:"free_at,omitzero" doc:"when the group is deleted, because its machine was retired"`
+
 	Opened time.Time `json:"opened,omitzero" doc:"when the gateway began to open it: at its start, or for a decision or a failback"`
 
 	Gateway      *GatewayContact `json:"gateway,omitempty" doc:"only at a provider, which knows nothing of pending, log, rates and wire"`

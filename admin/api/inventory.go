@@ -14,7 +14,7 @@ const (
 	MachineFailedOver  MachineState = "failed-over" // it is at the standby site; Protector says whether it is copied there
 	MachineMoved       MachineState = "moved"       // as MachineFailedOver, after a cutover
 	MachineTwoCopies   MachineState = "two-copies"
-	MachineRetired     MachineState = "retired" // its gateway has given up the group, whose recovery points remain
+	MachineRetired     MachineState = "retired" // an operator has retired it, or its gateway has given up the group, whose recovery points remain
 	MachineUnknown     MachineState = "unknown"
 )
 
@@ -42,6 +42,9 @@ type MachineStatus struct {
 	Reason   string       `json:"reason,omitempty" doc:"why the state is not protected"`
 	Next     string       `json:"next,omitempty" doc:"the next command"`
 	NextAt   string       `json:"next_at,omitempty" doc:"where to run it, such as: gateway gw1"`
+
+	VMName string    `json:"vm_name,omitempty" doc:"the present name of its VM, if that differs; commands accept it unless another machine has it"`
+	FreeAt time.Time `json:"free_at,omitzero" doc:"when its recovery points are deleted; present only if an operator has retired it"`
 
 	Operation string `json:"operation,omitempty" enum:"restore,failback,adoption" doc:"in progress or interrupted; a node does not know of an adoption"`
 

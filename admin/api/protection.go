@@ -140,6 +140,9 @@ type ProtectionSettings struct {
 type ProtectionStandby struct {
 	Directory string `json:"directory" doc:"absolute path at the provider node; each disk is the raw file VOLUME.raw in it"`
 	Node      string `json:"node,omitempty" doc:"provider node; may be left out when there is one"`
+
+	Default bool   `json:"default,omitempty" doc:"the directory is the cluster's default, and changes with it; ignored in requests"`
+	Prefix  string `json:"prefix,omitempty" doc:"precedes the names of the files if another host has a machine of the same name; ignored in requests"`
 }
 
 // ProtectorReport is the heartbeat of a protector.

@@ -13,7 +13,7 @@ import (
 // minutes, hours, days, weeks (from Monday), months and years that have points, in UTC. If all fields are 0, everything is kept.
 // Named and locked points, the head, and points that a standby disk holds or that are served are always kept.
 type Retention struct {
-	Last    uint32 `json:"keep_last" doc:"at least 1 when another part is not 0"`
+	Last    uint32 `json:"keep_last" doc:"0 is stored as 1 if another part is not 0"`
 	Hourly  uint32 `json:"keep_hourly"`
 	Daily   uint32 `json:"keep_daily"`
 	Weekly  uint32 `json:"keep_weekly"`
@@ -77,6 +77,7 @@ func (v DeletedVolume) Text() string {
 // RetentionSet is the request to set a retention rule.
 type RetentionSet struct {
 	Retention Retention `json:"retention"`
+	Default   bool      `json:"default,omitempty" doc:"ignore retention, and follow the cluster's default rule"`
 	DryRun    bool      `json:"dry_run,omitempty" doc:"change nothing: only show what the rule would delete"`
 }
 
@@ -84,6 +85,7 @@ type RetentionSet struct {
 type RetentionPlan struct {
 	Group     string     `json:"group"`
 	Retention Retention  `json:"retention"`
+	Default   bool       `json:"default,omitempty" doc:"the rule is the cluster's default, and changes with it"`
 	Drops     []Snapshot `json:"drops" doc:"points that the rule does not keep, oldest first; they are deleted within seconds once the rule is set"`
 	Unlisted  int        `json:"unlisted,omitempty" doc:"further points that the rule does not keep"`
 }

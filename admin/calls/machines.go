@@ -10,6 +10,12 @@ var (
 	GetMachineStatus = declare[OfMachine, api.MachineStatus]("getMachineStatus", "GET /machines/{machine}", Spec{
 		Summary: "One machine, by its name or its group"})
 
+	RetireMachine = declare[RetireMachineIn, api.Retirement]("retireMachine", "POST /machines/{machine}/retirement", Spec{
+		Summary: "At a provider node: end the protection of a machine, delete its standby disks, and later its recovery points", Role: Admin})
+
+	CancelRetirement = declare[OfMachine, None]("cancelRetirement", "DELETE /machines/{machine}/retirement", Spec{
+		Summary: "At a provider node: keep the recovery points of a retired machine, and let gateways use them again", Role: Admin, State: noState})
+
 	GetMachine = declare[api.MachineRequest, api.Machine]("getMachine", "GET /groups/{group}/machine", Spec{
 		Summary: "The hardware of a group's machine, now or at a recovery point"})
 
@@ -17,3 +23,9 @@ var (
 		Summary: "At a gateway: set the machine definition of a group's future recovery points",
 		State:   part(GetMachine, func(m api.Machine) any { return m.Definition })})
 )
+
+// RetireMachineIn is the input of RetireMachine.
+type RetireMachineIn struct {
+	Machine string `path:"machine"`
+	Body    api.MachineRetire
+}

@@ -34,6 +34,13 @@ var (
 		Summary: "At a provider node: set the minimum retention of all groups", Role: Admin,
 		State: whole(GetMinimumRetention)})
 
+	GetDefaults = declare[None, api.Defaults]("getDefaults", "GET /cluster/defaults", Spec{
+		Summary: "The retention rule and the standby directory of the machines that have none of their own"})
+
+	SetDefaults = declare[With[api.DefaultsSet], api.Defaults]("setDefaults", "PATCH /cluster/defaults", Spec{
+		Summary: "At a provider node: change the default retention rule or standby directory", Role: Admin,
+		State: whole(GetDefaults)})
+
 	ListPins = declare[None, api.PinList]("listPins", "GET /pins", Spec{
 		Summary: "The pins, which keep retention from deleting points"})
 

@@ -74,6 +74,8 @@ const (
 	KindSetMinimumRetention Kind = 150
 	KindRecordRefusal       Kind = 151
 	KindForceDeletePoints   Kind = 152
+	KindSetDefaults         Kind = 153
+	KindFollowDefault       Kind = 154
 )
 
 // Command is one change of the State.
@@ -180,6 +182,10 @@ func (*Assign) Kind() Kind       { return KindAssign }
 
 func newCommand(k Kind) Command {
 	switch k {
+	case KindSetDefaults:
+		return &SetDefaults{}
+	case KindFollowDefault:
+		return &FollowDefault{}
 	case KindSetMinimumRetention:
 		return &SetMinimumRetention{}
 	case KindRecordRefusal:

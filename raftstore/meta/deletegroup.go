@@ -57,7 +57,7 @@ func (m *DeleteGroup) Check(s *State) error {
 		return err
 	case g.term != m.Term:
 		return fmt.Errorf("%w: a gateway has opened group %s meanwhile", rpc.ErrInUse, g.name)
-	case g.lock.days > 0:
+	case g.lock.days > 0 && (!s.Retired(g.id) || len(g.lock.points) > 0):
 		return fmt.Errorf("%w: group %s is locked for %d days; remove the lock first, on a provider node's own computer", rpc.ErrInUse, g.name, g.lock.days)
 	}
 	for _, d := range s.Disks.All() {

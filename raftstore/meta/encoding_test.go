@@ -47,6 +47,7 @@ func samples() []Command {
 		&MoveDisks{Volume: ident.VolumeID{UUID: ident.UUID{3}}, From: groupID(1), To: groupID(2)},
 		&DeleteGroup{Group: groupID(1), Term: 2},
 		&Prefer{groupID(1), []string{"b"}},
+		&SetDefaults{Defaults{true, Rule{Last: 1, Daily: 7}, true, "/srv/standby", "p1"}}, &FollowDefault{groupID(1)},
 		&SetMinimumRetention{7, true}, &RecordRefusal{groupID(1), Refusal{"gw", "purge the group", 5}}, &ForceDeletePoints{DeletePoints{[]ident.Point{{Group: groupID(1), End: 3}}}},
 		&SetReplicas{3},
 		&Vote{"gw", Ballot{7, ident.UUID{1}}},

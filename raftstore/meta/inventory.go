@@ -108,6 +108,9 @@ func (s *State) MachineRecord(id ident.GroupID) *rpc.MachineRecord {
 	return nil
 }
 
+// Retired reports whether an operator has retired the machine of a group.
+func (s *State) Retired(id ident.GroupID) bool { return s.MachineRecord(id).GetRetirement() != nil }
+
 // ChangeHost replaces the record of a host, unless it has changed since the leader checked the change.
 type ChangeHost struct {
 	Version uint64 // of the record that is replaced; 0 if there is none

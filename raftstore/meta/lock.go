@@ -93,13 +93,13 @@ func (l *lock) restarted() lock {
 }
 
 // advanceLock unlocks expired points, and locks the head if no point has been locked in the current hour of the lock's
-// clock.
+// clock. A retired machine gets no new locks, so that its group can be deleted when the last one has expired.
 func (s *State) advanceLock(g *group, storedBytes uint64) {
 	l := &g.lock
 	points := slices.DeleteFunc(slices.Clone(l.points), func(p lockedPoint) bool { return l.remaining(p) == 0 })
 	hasHour := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.since/lockHour == l.clock/lockHour })
 	hasDay := slices.ContainsFunc(points, func(p lockedPoint) bool { return p.daily && p.since/lockDay == l.clock/lockDay })
-	if head, ok := g.tree.Max(); ok && l.active() && !hasHour && g.usable(head) {
+	if head, ok := g.tree.Max(); ok && l.active() && !hasHour && !s.Retired(g.id) && g.usable(head) {
 		points = append(points, lockedPoint{number: head.number(), since: l.clock, daily: !hasDay, storedBytes: storedBytes})
 	}
 	if !slices.Equal(points, l.points) {

@@ -15,7 +15,7 @@ func (s *State) GroupMetadata() *State {
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
 	c.upgrade, c.minimum, c.Pins.byID = s.upgrade, s.minimum, cloneMap(s.Pins.byID)
-	c.rules, c.quotas = cloneMap(s.rules), cloneMap(s.quotas)
+	c.defaults, c.rules, c.quotas = s.defaults, cloneMap(s.rules), cloneMap(s.quotas)
 	c.roster, c.Plans, c.ballots = s.roster, s.Plans.withoutRuns(), cloneMap(s.ballots)
 	c.hosts, c.deleted, c.lastOwners = cloneMap(s.hosts), cloneMap(s.deleted), cloneMap(s.lastOwners)
 	for id, g := range s.groups {

@@ -29,7 +29,7 @@ func (m *SetRetention) apply(s *State, _ uint64) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.setRule(g, Rule{Last: m.KeepLast})
+	s.setOwnRule(g, Rule{Last: m.KeepLast})
 	return Result{}
 }
 

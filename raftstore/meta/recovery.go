@@ -20,7 +20,7 @@ func (s *State) ExtractGroup(id ident.GroupID, foreign ...uint32) (*State, error
 	}
 	c := New()
 	c.cluster, c.Members.replicas, c.keepLast = s.cluster, s.Members.replicas, s.keepLast
-	c.upgrade, c.roster, c.minimum = s.upgrade, s.roster, s.minimum
+	c.upgrade, c.roster, c.minimum, c.defaults = s.upgrade, s.roster, s.minimum, s.defaults
 	c.groups[id] = g.clone()
 	c.groups[id].lock = g.lock.restarted()
 	c.takePins(s, id)
@@ -128,12 +128,15 @@ func (r *RecoveryInput) State() (*State, error) {
 		s.roster = s.roster.With(&SetKeys{Keys: []Key{r.Key}})
 	}
 	for _, k := range slices.Concat(r.Manifests, r.Saved) {
+		if k.defaults.version > s.defaults.version {
+			s.defaults = k.defaults
+		}
 		if k.Level() > s.Level() {
 			s.upgrade = k.upgrade
 		}
 	}
 	if r.KeepLastSet {
-		s.upgrade.Default = Rule{}
+		s.upgrade.Default, s.defaults.HasRule = Rule{}, false
 	}
 	known := describe(told, r.Saved)
 	slices.SortFunc(r.Points, func(a, b SurvivingPoint) int { return cmp.Compare(a.Number, b.Number) })

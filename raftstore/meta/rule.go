@@ -71,7 +71,7 @@ func (m *SetRule) apply(s *State, _ uint64) Result {
 	if m.Rule.calendar() && m.Rule.Last == 0 {
 		return refuse(rpc.ErrBadRequest, "a rule with minutes, hours, days, weeks, months or years must keep at least the last point")
 	}
-	s.setRule(g, m.Rule)
+	s.setOwnRule(g, m.Rule)
 	return Result{}
 }
 

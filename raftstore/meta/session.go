@@ -101,12 +101,12 @@ func (s *State) MayContinue(m *OpenSession, known, sent ident.Point, apart bool,
 }
 
 // groupWithSameName returns another group that has the same group name and gateway name as m, or nil. If there are several, it
-// picks the one with the newest point. Groups whose volumes were all deleted or moved are ignored.
+// picks the one with the newest point. It ignores retired machines, and groups whose volumes were all deleted or moved.
 func (s *State) groupWithSameName(m *OpenSession) *group {
 	var found *group
 	for _, g := range s.groups {
 		named := g.name == m.GroupName && g.gatewayName == m.GatewayName && m.GroupName != ""
-		if named && g.id != m.Group && !g.HasNoVolumes() && (found == nil || g.headTime > found.headTime) {
+		if named && g.id != m.Group && !g.HasNoVolumes() && !s.Retired(g.id) && (found == nil || g.headTime > found.headTime) {
 			found = g
 		}
 	}

@@ -55,6 +55,7 @@ const (
 	recordPreference   = 145
 	recordMinimum      = 150
 	recordRefusal      = 151
+	recordDefaults     = 153
 )
 
 // WriteTo writes a snapshot. Equal States give equal bytes.
@@ -81,6 +82,9 @@ func (s *State) writeRecords(e *recordWriter) {
 	}
 	if s.minimum.version > 0 {
 		e.record(recordMinimum, s.minimum.code)
+	}
+	if s.defaults.version > 0 {
+		e.record(recordDefaults, s.defaults.code)
 	}
 	if s.roster.version > 0 {
 		e.record(recordRoster, s.roster.code)
@@ -441,6 +445,8 @@ func (b *builder) take(typ byte, c *coder) error {
 		b.owners(c)
 	case recordUpgrade:
 		b.s.upgrade.code(c)
+	case recordDefaults:
+		b.s.defaults.code(c)
 	case recordMinimum:
 		b.s.minimum.code(c)
 	case recordOrigin, recordShift, recordLock, recordRefusal:

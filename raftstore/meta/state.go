@@ -30,6 +30,7 @@ type State struct {
 	upgrade  Upgrade // the current feature level and default rule
 	keepLast uint32  // for new groups
 	minimum  minimumRetention
+	defaults storedDefaults
 	groups   map[ident.GroupID]*group
 	rules    map[ident.GroupID]Rule   // only rules with calendar units; the others are in group.keepLast
 	quotas   map[ident.GroupID]uint64 // in bytes; no entry is 0

@@ -22,7 +22,7 @@ const LevelReferences = 9
 // LevelInventory is the first feature level with records of machines and hosts.
 const LevelInventory = 10
 
-// LevelHistory is the first feature level with a minimum retention for all groups.
+// LevelHistory is the first feature level with a minimum retention, defaults that an operator sets, and retired machines.
 const LevelHistory = 11
 
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
@@ -47,7 +47,7 @@ func (m *Upgrade) apply(s *State, _ uint64) Result {
 	}
 	s.metadataVersion++
 	s.upgrade.Level = m.Level
-	if m.Default.IsZero() {
+	if m.Default.IsZero() || s.defaults.HasRule {
 		return Result{}
 	}
 	for id, g := range s.groups {
@@ -64,6 +64,9 @@ func (s *State) Level() uint32 { return s.upgrade.Level }
 
 // DefaultRule returns the rule that a new group gets.
 func (s *State) DefaultRule() Rule {
+	if s.defaults.HasRule {
+		return s.defaults.Rule
+	}
 	if s.upgrade.Default.IsZero() {
 		return Rule{Last: s.keepLast}
 	}
@@ -74,9 +77,10 @@ func (s *State) DefaultRule() Rule {
 type RuleOrigin uint32
 
 const (
-	RuleGiven    RuleOrigin = 0 // set when the group was created, or explicitly since then
+	RuleGiven    RuleOrigin = 0 // set when the group was created, by a change of the default, or explicitly below LevelHistory
 	RuleOutdated RuleOrigin = 1 // the default from before an Upgrade, which nobody has confirmed
 	RuleAdopted  RuleOrigin = 2 // set by AdoptDefault
+	RuleOwn      RuleOrigin = 3 // set explicitly
 )
 
 // AdoptDefault gives the default rule to a group whose rule is RuleOutdated.

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // ErrNoObject means that a call refers to something that is not in the State. If the State is up to date, the call is
@@ -37,8 +38,11 @@ type check func(*meta.State, Call) error
 
 func noObject(*meta.State, Call) error { return nil }
 
-func owns(o object) check {
-	return each(o, func(_ *meta.State, g meta.Group, gateway string) bool { return g.GatewayName == gateway })
+func owns(o object) check { return each(o, holds) }
+
+// holds reports whether a gateway may change a group.
+func holds(s *meta.State, g meta.Group, gateway string) bool {
+	return g.GatewayName == gateway && !s.Retired(g.ID)
 }
 
 func hasOwned(o object) check {
@@ -57,7 +61,7 @@ func each(o object, may func(s *meta.State, g meta.Group, gateway string) bool) 
 			case err != nil:
 				return err
 			case !may(s, g, c.Caller.Name):
-				return foreign(g, c)
+				return foreign(s, g, c)
 			}
 		}
 		return unknown
@@ -84,7 +88,15 @@ func Title(g meta.Group) string {
 	return g.GatewayName + "/" + g.Name
 }
 
-func foreign(g meta.Group, c Call) error {
+// Retired returns the error for a change to the group of a retired machine.
+func Retired(g meta.Group) error {
+	return fmt.Errorf("%w: machine %s was retired; to undo that, run on a provider node: weir machine retire %s --cancel", rpc.ErrDenied, Title(g), shell.Word(g.ID.String()))
+}
+
+func foreign(s *meta.State, g meta.Group, c Call) error {
+	if s.Retired(g.ID) && s.HasOwned(g.ID, c.Caller.Name) {
+		return Retired(g)
+	}
 	return fmt.Errorf("%w: gateway %s does not hold group %s; run it at the gateway that does, or at a provider", rpc.ErrDenied, c.Caller.Name, Title(g))
 }
 
@@ -128,8 +140,8 @@ func mayAddDisk(s *meta.State, c Call) error {
 	switch {
 	case err != nil:
 		return err
-	case g.GatewayName != c.Caller.Name:
-		return foreign(g, c)
+	case !holds(s, g, c.Caller.Name):
+		return foreign(s, g, c)
 	case g.Gateway == chain.FailedOver(g.ID):
 		return fmt.Errorf("%w: group %s was failed over; it can have no standby disks until a gateway has taken it again", rpc.ErrDenied, Title(g))
 	}

@@ -58,7 +58,7 @@ func mayChangeMachine(s *meta.State, c Call) error {
 		return err
 	}
 	if !SeesMachine(s, g, name) {
-		return foreign(g, c)
+		return foreign(s, g, c)
 	}
 	old, next := s.MachineRecord(g.ID), r.GetRecord()
 	if next == nil || next.GetVersion() != old.GetVersion() { // the handler changes nothing

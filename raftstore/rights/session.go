@@ -39,10 +39,10 @@ func inSession(s *meta.State, c Call) error {
 		id, term = r.GetGroup(), r.GetTerm()
 	}
 	g, err := findGroup(s, id)
-	if err != nil || g.GatewayName == c.Caller.Name || term < g.Term {
+	if err != nil || holds(s, g, c.Caller.Name) || term < g.Term {
 		return err
 	}
-	return foreign(g, c)
+	return foreign(s, g, c)
 }
 
 func votesForItself(_ *meta.State, c Call) error {

@@ -142,6 +142,7 @@ var Methods = map[string]Method{
 	"Rights/Keys":         {operators, nil, Never},
 
 	"Points/SetMinimumRetention": {nodes, nil, AtLeader},
+	"Points/SetDefaults":         {nodes, nil, AtLeader},
 
 	"Provider/Join":  {nodes, nil, AtLeader}, // a node that is not yet a member may call this and Lead
 	"Bulk/FetchPack": {nodes, nil, Never},

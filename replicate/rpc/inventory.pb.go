@@ -253,7 +253,8 @@ type MachineRecord struct {
 	EveryMs       int64                  `protobuf:"varint,9,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"` // interval between rounds
 	Compared      int64                  `protobuf:"varint,10,opt,name=compared,proto3" json:"compared,omitempty"`             // every block was compared at this time or later, Unix nanoseconds; 0: not yet
 	Sightings     []*Sighting            `protobuf:"bytes,11,rep,name=sightings,proto3" json:"sightings,omitempty"`
-	Writer        *MachineWriter         `protobuf:"bytes,12,opt,name=writer,proto3" json:"writer,omitempty"` // present while the disks at home may be half-written
+	Writer        *MachineWriter         `protobuf:"bytes,12,opt,name=writer,proto3" json:"writer,omitempty"`         // present while the disks at home may be half-written
+	Retirement    *Retirement            `protobuf:"bytes,20,opt,name=retirement,proto3" json:"retirement,omitempty"` // only nodes write it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -372,6 +373,74 @@ func (x *MachineRecord) GetWriter() *MachineWriter {
 	return nil
 }
 
+func (x *MachineRecord) GetRetirement() *Retirement {
+	if x != nil {
+		return x.Retirement
+	}
+	return nil
+}
+
+// Retirement marks a machine whose protection has ended for good. No gateway can change or take its group.
+type Retirement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Since         int64                  `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`                       // Unix nanoseconds
+	KeepDays      uint32                 `protobuf:"varint,2,opt,name=keep_days,json=keepDays,proto3" json:"keep_days,omitempty"` // the group is deleted after this time, once none of its points is locked or pinned
+	Disks         []*MachineDisk         `protobuf:"bytes,3,rep,name=disks,proto3" json:"disks,omitempty"`                        // the standby files that their nodes have yet to delete
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Retirement) Reset() {
+	*x = Retirement{}
+	mi := &file_inventory_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Retirement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Retirement) ProtoMessage() {}
+
+func (x *Retirement) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Retirement.ProtoReflect.Descriptor instead.
+func (*Retirement) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Retirement) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Retirement) GetKeepDays() uint32 {
+	if x != nil {
+		return x.KeepDays
+	}
+	return 0
+}
+
+func (x *Retirement) GetDisks() []*MachineDisk {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
 // MachineWriter is a gateway that overwrites the disks of a machine at its home, which other hosts of the site may share.
 type MachineWriter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -385,7 +454,7 @@ type MachineWriter struct {
 
 func (x *MachineWriter) Reset() {
 	*x = MachineWriter{}
-	mi := &file_inventory_proto_msgTypes[5]
+	mi := &file_inventory_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +466,7 @@ func (x *MachineWriter) String() string {
 func (*MachineWriter) ProtoMessage() {}
 
 func (x *MachineWriter) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[5]
+	mi := &file_inventory_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +479,7 @@ func (x *MachineWriter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineWriter.ProtoReflect.Descriptor instead.
 func (*MachineWriter) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{5}
+	return file_inventory_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MachineWriter) GetGateway() string {
@@ -460,7 +529,7 @@ type MachineHome struct {
 
 func (x *MachineHome) Reset() {
 	*x = MachineHome{}
-	mi := &file_inventory_proto_msgTypes[6]
+	mi := &file_inventory_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +541,7 @@ func (x *MachineHome) String() string {
 func (*MachineHome) ProtoMessage() {}
 
 func (x *MachineHome) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[6]
+	mi := &file_inventory_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +554,7 @@ func (x *MachineHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineHome.ProtoReflect.Descriptor instead.
 func (*MachineHome) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{6}
+	return file_inventory_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MachineHome) GetGateway() string {
@@ -572,7 +641,7 @@ type MachinePlace struct {
 
 func (x *MachinePlace) Reset() {
 	*x = MachinePlace{}
-	mi := &file_inventory_proto_msgTypes[7]
+	mi := &file_inventory_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +653,7 @@ func (x *MachinePlace) String() string {
 func (*MachinePlace) ProtoMessage() {}
 
 func (x *MachinePlace) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[7]
+	mi := &file_inventory_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +666,7 @@ func (x *MachinePlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachinePlace.ProtoReflect.Descriptor instead.
 func (*MachinePlace) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{7}
+	return file_inventory_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MachinePlace) GetNode() string {
@@ -698,7 +767,7 @@ type StartPoint struct {
 
 func (x *StartPoint) Reset() {
 	*x = StartPoint{}
-	mi := &file_inventory_proto_msgTypes[8]
+	mi := &file_inventory_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +779,7 @@ func (x *StartPoint) String() string {
 func (*StartPoint) ProtoMessage() {}
 
 func (x *StartPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[8]
+	mi := &file_inventory_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +792,7 @@ func (x *StartPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartPoint.ProtoReflect.Descriptor instead.
 func (*StartPoint) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{8}
+	return file_inventory_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StartPoint) GetTimeline() string {
@@ -773,7 +842,7 @@ type MachineDisk struct {
 
 func (x *MachineDisk) Reset() {
 	*x = MachineDisk{}
-	mi := &file_inventory_proto_msgTypes[9]
+	mi := &file_inventory_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +854,7 @@ func (x *MachineDisk) String() string {
 func (*MachineDisk) ProtoMessage() {}
 
 func (x *MachineDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[9]
+	mi := &file_inventory_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +867,7 @@ func (x *MachineDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineDisk.ProtoReflect.Descriptor instead.
 func (*MachineDisk) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{9}
+	return file_inventory_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MachineDisk) GetVolume() string {
@@ -842,7 +911,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_inventory_proto_msgTypes[10]
+	mi := &file_inventory_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +923,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[10]
+	mi := &file_inventory_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +936,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{10}
+	return file_inventory_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sighting) GetGateway() string {
@@ -908,6 +977,7 @@ type HostRecord struct {
 	Hostname      string                 `protobuf:"bytes,5,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	Page          string                 `protobuf:"bytes,6,opt,name=page,proto3" json:"page,omitempty"` // URL of its web pages
 	Unprotected   []*UnprotectedVM       `protobuf:"bytes,7,rep,name=unprotected,proto3" json:"unprotected,omitempty"`
+	Retired       []string               `protobuf:"bytes,30,rep,name=retired,proto3" json:"retired,omitempty"` // UUIDs of the groups of its most recently retired machines; they outlast the groups
 	Report        *HostReport            `protobuf:"bytes,20,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -915,7 +985,7 @@ type HostRecord struct {
 
 func (x *HostRecord) Reset() {
 	*x = HostRecord{}
-	mi := &file_inventory_proto_msgTypes[11]
+	mi := &file_inventory_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +997,7 @@ func (x *HostRecord) String() string {
 func (*HostRecord) ProtoMessage() {}
 
 func (x *HostRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[11]
+	mi := &file_inventory_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1010,7 @@ func (x *HostRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostRecord.ProtoReflect.Descriptor instead.
 func (*HostRecord) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{11}
+	return file_inventory_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HostRecord) GetVersion() uint64 {
@@ -992,6 +1062,13 @@ func (x *HostRecord) GetUnprotected() []*UnprotectedVM {
 	return nil
 }
 
+func (x *HostRecord) GetRetired() []string {
+	if x != nil {
+		return x.Retired
+	}
+	return nil
+}
+
 func (x *HostRecord) GetReport() *HostReport {
 	if x != nil {
 		return x.Report
@@ -1012,7 +1089,7 @@ type HostReport struct {
 
 func (x *HostReport) Reset() {
 	*x = HostReport{}
-	mi := &file_inventory_proto_msgTypes[12]
+	mi := &file_inventory_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1101,7 @@ func (x *HostReport) String() string {
 func (*HostReport) ProtoMessage() {}
 
 func (x *HostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[12]
+	mi := &file_inventory_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1114,7 @@ func (x *HostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostReport.ProtoReflect.Descriptor instead.
 func (*HostReport) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{12}
+	return file_inventory_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HostReport) GetAlerts() []*HostAlert {
@@ -1081,7 +1158,7 @@ type HostAlert struct {
 
 func (x *HostAlert) Reset() {
 	*x = HostAlert{}
-	mi := &file_inventory_proto_msgTypes[13]
+	mi := &file_inventory_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1170,7 @@ func (x *HostAlert) String() string {
 func (*HostAlert) ProtoMessage() {}
 
 func (x *HostAlert) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[13]
+	mi := &file_inventory_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1183,7 @@ func (x *HostAlert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostAlert.ProtoReflect.Descriptor instead.
 func (*HostAlert) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{13}
+	return file_inventory_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HostAlert) GetRule() string {
@@ -1159,7 +1236,7 @@ type HostSpace struct {
 
 func (x *HostSpace) Reset() {
 	*x = HostSpace{}
-	mi := &file_inventory_proto_msgTypes[14]
+	mi := &file_inventory_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1248,7 @@ func (x *HostSpace) String() string {
 func (*HostSpace) ProtoMessage() {}
 
 func (x *HostSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[14]
+	mi := &file_inventory_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1261,7 @@ func (x *HostSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostSpace.ProtoReflect.Descriptor instead.
 func (*HostSpace) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{14}
+	return file_inventory_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HostSpace) GetPath() string {
@@ -1240,7 +1317,7 @@ type SentMail struct {
 
 func (x *SentMail) Reset() {
 	*x = SentMail{}
-	mi := &file_inventory_proto_msgTypes[15]
+	mi := &file_inventory_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1329,7 @@ func (x *SentMail) String() string {
 func (*SentMail) ProtoMessage() {}
 
 func (x *SentMail) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[15]
+	mi := &file_inventory_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1342,7 @@ func (x *SentMail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentMail.ProtoReflect.Descriptor instead.
 func (*SentMail) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{15}
+	return file_inventory_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SentMail) GetTopic() string {
@@ -1300,7 +1377,7 @@ type UnprotectedVM struct {
 
 func (x *UnprotectedVM) Reset() {
 	*x = UnprotectedVM{}
-	mi := &file_inventory_proto_msgTypes[16]
+	mi := &file_inventory_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1312,7 +1389,7 @@ func (x *UnprotectedVM) String() string {
 func (*UnprotectedVM) ProtoMessage() {}
 
 func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[16]
+	mi := &file_inventory_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1325,7 +1402,7 @@ func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnprotectedVM.ProtoReflect.Descriptor instead.
 func (*UnprotectedVM) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{16}
+	return file_inventory_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UnprotectedVM) GetName() string {
@@ -1366,7 +1443,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\x06record\x18\x03 \x01(\v2\x13.weir.v1.HostRecordR\x06record\"X\n" +
 	"\x0fChangeHostReply\x12+\n" +
 	"\x06record\x18\x01 \x01(\v2\x13.weir.v1.HostRecordR\x06record\x12\x18\n" +
-	"\achanged\x18\x02 \x01(\bR\achanged\"\xa7\x03\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\xdc\x03\n" +
 	"\rMachineRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1380,7 +1457,15 @@ const file_inventory_proto_rawDesc = "" +
 	"\bcompared\x18\n" +
 	" \x01(\x03R\bcompared\x12/\n" +
 	"\tsightings\x18\v \x03(\v2\x11.weir.v1.SightingR\tsightings\x12.\n" +
-	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\"q\n" +
+	"\x06writer\x18\f \x01(\v2\x16.weir.v1.MachineWriterR\x06writer\x123\n" +
+	"\n" +
+	"retirement\x18\x14 \x01(\v2\x13.weir.v1.RetirementR\n" +
+	"retirement\"k\n" +
+	"\n" +
+	"Retirement\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x1b\n" +
+	"\tkeep_days\x18\x02 \x01(\rR\bkeepDays\x12*\n" +
+	"\x05disks\x18\x03 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\"q\n" +
 	"\rMachineWriter\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
@@ -1428,7 +1513,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\fR\x04note\x12\x14\n" +
-	"\x05since\x18\x04 \x01(\x03R\x05since\"\xf9\x01\n" +
+	"\x05since\x18\x04 \x01(\x03R\x05since\"\x93\x02\n" +
 	"\n" +
 	"HostRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
@@ -1437,7 +1522,8 @@ const file_inventory_proto_rawDesc = "" +
 	"\x04site\x18\x04 \x01(\tR\x04site\x12\x1a\n" +
 	"\bhostname\x18\x05 \x01(\tR\bhostname\x12\x12\n" +
 	"\x04page\x18\x06 \x01(\tR\x04page\x128\n" +
-	"\vunprotected\x18\a \x03(\v2\x16.weir.v1.UnprotectedVMR\vunprotected\x12+\n" +
+	"\vunprotected\x18\a \x03(\v2\x16.weir.v1.UnprotectedVMR\vunprotected\x12\x18\n" +
+	"\aretired\x18\x1e \x03(\tR\aretired\x12+\n" +
 	"\x06report\x18\x14 \x01(\v2\x13.weir.v1.HostReportR\x06report\"\xa7\x01\n" +
 	"\n" +
 	"HostReport\x12*\n" +
@@ -1479,49 +1565,52 @@ func file_inventory_proto_rawDescGZIP() []byte {
 	return file_inventory_proto_rawDescData
 }
 
-var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_inventory_proto_goTypes = []any{
 	(*ChangeMachineRequest)(nil), // 0: weir.v1.ChangeMachineRequest
 	(*ChangeMachineReply)(nil),   // 1: weir.v1.ChangeMachineReply
 	(*ChangeHostRequest)(nil),    // 2: weir.v1.ChangeHostRequest
 	(*ChangeHostReply)(nil),      // 3: weir.v1.ChangeHostReply
 	(*MachineRecord)(nil),        // 4: weir.v1.MachineRecord
-	(*MachineWriter)(nil),        // 5: weir.v1.MachineWriter
-	(*MachineHome)(nil),          // 6: weir.v1.MachineHome
-	(*MachinePlace)(nil),         // 7: weir.v1.MachinePlace
-	(*StartPoint)(nil),           // 8: weir.v1.StartPoint
-	(*MachineDisk)(nil),          // 9: weir.v1.MachineDisk
-	(*Sighting)(nil),             // 10: weir.v1.Sighting
-	(*HostRecord)(nil),           // 11: weir.v1.HostRecord
-	(*HostReport)(nil),           // 12: weir.v1.HostReport
-	(*HostAlert)(nil),            // 13: weir.v1.HostAlert
-	(*HostSpace)(nil),            // 14: weir.v1.HostSpace
-	(*SentMail)(nil),             // 15: weir.v1.SentMail
-	(*UnprotectedVM)(nil),        // 16: weir.v1.UnprotectedVM
+	(*Retirement)(nil),           // 5: weir.v1.Retirement
+	(*MachineWriter)(nil),        // 6: weir.v1.MachineWriter
+	(*MachineHome)(nil),          // 7: weir.v1.MachineHome
+	(*MachinePlace)(nil),         // 8: weir.v1.MachinePlace
+	(*StartPoint)(nil),           // 9: weir.v1.StartPoint
+	(*MachineDisk)(nil),          // 10: weir.v1.MachineDisk
+	(*Sighting)(nil),             // 11: weir.v1.Sighting
+	(*HostRecord)(nil),           // 12: weir.v1.HostRecord
+	(*HostReport)(nil),           // 13: weir.v1.HostReport
+	(*HostAlert)(nil),            // 14: weir.v1.HostAlert
+	(*HostSpace)(nil),            // 15: weir.v1.HostSpace
+	(*SentMail)(nil),             // 16: weir.v1.SentMail
+	(*UnprotectedVM)(nil),        // 17: weir.v1.UnprotectedVM
 }
 var file_inventory_proto_depIdxs = []int32{
 	4,  // 0: weir.v1.ChangeMachineRequest.record:type_name -> weir.v1.MachineRecord
 	4,  // 1: weir.v1.ChangeMachineReply.record:type_name -> weir.v1.MachineRecord
-	11, // 2: weir.v1.ChangeHostRequest.record:type_name -> weir.v1.HostRecord
-	11, // 3: weir.v1.ChangeHostReply.record:type_name -> weir.v1.HostRecord
-	6,  // 4: weir.v1.MachineRecord.home:type_name -> weir.v1.MachineHome
-	7,  // 5: weir.v1.MachineRecord.live:type_name -> weir.v1.MachinePlace
-	7,  // 6: weir.v1.MachineRecord.former:type_name -> weir.v1.MachinePlace
-	10, // 7: weir.v1.MachineRecord.sightings:type_name -> weir.v1.Sighting
-	5,  // 8: weir.v1.MachineRecord.writer:type_name -> weir.v1.MachineWriter
-	9,  // 9: weir.v1.MachineHome.disks:type_name -> weir.v1.MachineDisk
-	8,  // 10: weir.v1.MachinePlace.point:type_name -> weir.v1.StartPoint
-	9,  // 11: weir.v1.MachinePlace.disks:type_name -> weir.v1.MachineDisk
-	16, // 12: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
-	12, // 13: weir.v1.HostRecord.report:type_name -> weir.v1.HostReport
-	13, // 14: weir.v1.HostReport.alerts:type_name -> weir.v1.HostAlert
-	14, // 15: weir.v1.HostReport.space:type_name -> weir.v1.HostSpace
-	15, // 16: weir.v1.HostReport.sent:type_name -> weir.v1.SentMail
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	12, // 2: weir.v1.ChangeHostRequest.record:type_name -> weir.v1.HostRecord
+	12, // 3: weir.v1.ChangeHostReply.record:type_name -> weir.v1.HostRecord
+	7,  // 4: weir.v1.MachineRecord.home:type_name -> weir.v1.MachineHome
+	8,  // 5: weir.v1.MachineRecord.live:type_name -> weir.v1.MachinePlace
+	8,  // 6: weir.v1.MachineRecord.former:type_name -> weir.v1.MachinePlace
+	11, // 7: weir.v1.MachineRecord.sightings:type_name -> weir.v1.Sighting
+	6,  // 8: weir.v1.MachineRecord.writer:type_name -> weir.v1.MachineWriter
+	5,  // 9: weir.v1.MachineRecord.retirement:type_name -> weir.v1.Retirement
+	10, // 10: weir.v1.Retirement.disks:type_name -> weir.v1.MachineDisk
+	10, // 11: weir.v1.MachineHome.disks:type_name -> weir.v1.MachineDisk
+	9,  // 12: weir.v1.MachinePlace.point:type_name -> weir.v1.StartPoint
+	10, // 13: weir.v1.MachinePlace.disks:type_name -> weir.v1.MachineDisk
+	17, // 14: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
+	13, // 15: weir.v1.HostRecord.report:type_name -> weir.v1.HostReport
+	14, // 16: weir.v1.HostReport.alerts:type_name -> weir.v1.HostAlert
+	15, // 17: weir.v1.HostReport.space:type_name -> weir.v1.HostSpace
+	16, // 18: weir.v1.HostReport.sent:type_name -> weir.v1.SentMail
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_inventory_proto_init() }
@@ -1535,7 +1624,7 @@ func file_inventory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inventory_proto_rawDesc), len(file_inventory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -47,6 +47,8 @@ var listLimits = map[string]int{
 	"HostReport.mailboxes":    listedInRecord,
 	"HostReport.sent":         listedInRecord,
 	"HostRecord.unprotected":  listedInRecord,
+	"HostRecord.retired":      listedInRecord,
+	"Retirement.disks":        listedInRecord,
 
 	// At most one for each recovery plan.
 	"ExchangeFailbacksReply.moves": 1 << 10,

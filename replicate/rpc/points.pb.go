@@ -545,6 +545,7 @@ type SetRuleRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Rule          *RetentionRule         `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	FollowDefault bool                   `protobuf:"varint,3,opt,name=follow_default,json=followDefault,proto3" json:"follow_default,omitempty"` // if rule is the cluster's default, the group also gets later defaults
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -591,6 +592,13 @@ func (x *SetRuleRequest) GetRule() *RetentionRule {
 		return x.Rule
 	}
 	return nil
+}
+
+func (x *SetRuleRequest) GetFollowDefault() bool {
+	if x != nil {
+		return x.FollowDefault
+	}
+	return false
 }
 
 type SetRuleReply struct {
@@ -925,6 +933,110 @@ func (*SetMinimumRetentionReply) Descriptor() ([]byte, []int) {
 	return file_points_proto_rawDescGZIP(), []int{18}
 }
 
+type SetDefaultsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rule          *RetentionRule         `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`       // absent: unchanged
+	Standby       *StandbyDefault        `protobuf:"bytes,2,opt,name=standby,proto3" json:"standby,omitempty"` // absent: unchanged
+	DryRun        bool                   `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetDefaultsRequest) Reset() {
+	*x = SetDefaultsRequest{}
+	mi := &file_points_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetDefaultsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetDefaultsRequest) ProtoMessage() {}
+
+func (x *SetDefaultsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetDefaultsRequest.ProtoReflect.Descriptor instead.
+func (*SetDefaultsRequest) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *SetDefaultsRequest) GetRule() *RetentionRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *SetDefaultsRequest) GetStandby() *StandbyDefault {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+func (x *SetDefaultsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type SetDefaultsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drops         uint64                 `protobuf:"varint,1,opt,name=drops,proto3" json:"drops,omitempty"` // number of points that the new rule does not keep
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetDefaultsReply) Reset() {
+	*x = SetDefaultsReply{}
+	mi := &file_points_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetDefaultsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetDefaultsReply) ProtoMessage() {}
+
+func (x *SetDefaultsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_points_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetDefaultsReply.ProtoReflect.Descriptor instead.
+func (*SetDefaultsReply) Descriptor() ([]byte, []int) {
+	return file_points_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *SetDefaultsReply) GetDrops() uint64 {
+	if x != nil {
+		return x.Drops
+	}
+	return 0
+}
+
 type SetLockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -938,7 +1050,7 @@ type SetLockRequest struct {
 
 func (x *SetLockRequest) Reset() {
 	*x = SetLockRequest{}
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -950,7 +1062,7 @@ func (x *SetLockRequest) String() string {
 func (*SetLockRequest) ProtoMessage() {}
 
 func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[19]
+	mi := &file_points_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -963,7 +1075,7 @@ func (x *SetLockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockRequest.ProtoReflect.Descriptor instead.
 func (*SetLockRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{19}
+	return file_points_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetLockRequest) GetGroup() []byte {
@@ -1014,7 +1126,7 @@ type SetLockReply struct {
 
 func (x *SetLockReply) Reset() {
 	*x = SetLockReply{}
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1138,7 @@ func (x *SetLockReply) String() string {
 func (*SetLockReply) ProtoMessage() {}
 
 func (x *SetLockReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[20]
+	mi := &file_points_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1151,7 @@ func (x *SetLockReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLockReply.ProtoReflect.Descriptor instead.
 func (*SetLockReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{20}
+	return file_points_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetLockReply) GetDaysBefore() uint32 {
@@ -1093,7 +1205,7 @@ type LockRoom struct {
 
 func (x *LockRoom) Reset() {
 	*x = LockRoom{}
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1217,7 @@ func (x *LockRoom) String() string {
 func (*LockRoom) ProtoMessage() {}
 
 func (x *LockRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[21]
+	mi := &file_points_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1230,7 @@ func (x *LockRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRoom.ProtoReflect.Descriptor instead.
 func (*LockRoom) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{21}
+	return file_points_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LockRoom) GetHeld() uint64 {
@@ -1181,7 +1293,7 @@ type RepairDiskReply struct {
 
 func (x *RepairDiskReply) Reset() {
 	*x = RepairDiskReply{}
-	mi := &file_points_proto_msgTypes[22]
+	mi := &file_points_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1305,7 @@ func (x *RepairDiskReply) String() string {
 func (*RepairDiskReply) ProtoMessage() {}
 
 func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[22]
+	mi := &file_points_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1318,7 @@ func (x *RepairDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairDiskReply.ProtoReflect.Descriptor instead.
 func (*RepairDiskReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{22}
+	return file_points_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RepairDiskReply) GetFound() *VerifyDiskReply {
@@ -1240,7 +1352,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_points_proto_msgTypes[23]
+	mi := &file_points_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1364,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[23]
+	mi := &file_points_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1377,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{23}
+	return file_points_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ScrubRequest) GetEverywhere() bool {
@@ -1291,7 +1403,7 @@ type ScrubbedRequest struct {
 
 func (x *ScrubbedRequest) Reset() {
 	*x = ScrubbedRequest{}
-	mi := &file_points_proto_msgTypes[24]
+	mi := &file_points_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1415,7 @@ func (x *ScrubbedRequest) String() string {
 func (*ScrubbedRequest) ProtoMessage() {}
 
 func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[24]
+	mi := &file_points_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1428,7 @@ func (x *ScrubbedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubbedRequest.ProtoReflect.Descriptor instead.
 func (*ScrubbedRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{24}
+	return file_points_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ScrubbedRequest) GetEverywhere() bool {
@@ -1339,7 +1451,7 @@ type MendRequest struct {
 
 func (x *MendRequest) Reset() {
 	*x = MendRequest{}
-	mi := &file_points_proto_msgTypes[25]
+	mi := &file_points_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1463,7 @@ func (x *MendRequest) String() string {
 func (*MendRequest) ProtoMessage() {}
 
 func (x *MendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[25]
+	mi := &file_points_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1476,7 @@ func (x *MendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendRequest.ProtoReflect.Descriptor instead.
 func (*MendRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{25}
+	return file_points_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MendRequest) GetNode() string {
@@ -1412,7 +1524,7 @@ type MendReply struct {
 
 func (x *MendReply) Reset() {
 	*x = MendReply{}
-	mi := &file_points_proto_msgTypes[26]
+	mi := &file_points_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1424,7 +1536,7 @@ func (x *MendReply) String() string {
 func (*MendReply) ProtoMessage() {}
 
 func (x *MendReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[26]
+	mi := &file_points_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1437,7 +1549,7 @@ func (x *MendReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MendReply.ProtoReflect.Descriptor instead.
 func (*MendReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{26}
+	return file_points_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MendReply) GetMended() int64 {
@@ -1470,7 +1582,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_points_proto_msgTypes[27]
+	mi := &file_points_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1594,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[27]
+	mi := &file_points_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1607,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{27}
+	return file_points_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Damage) GetGroup() []byte {
@@ -1565,7 +1677,7 @@ type NodeScrub struct {
 
 func (x *NodeScrub) Reset() {
 	*x = NodeScrub{}
-	mi := &file_points_proto_msgTypes[28]
+	mi := &file_points_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1689,7 @@ func (x *NodeScrub) String() string {
 func (*NodeScrub) ProtoMessage() {}
 
 func (x *NodeScrub) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[28]
+	mi := &file_points_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1702,7 @@ func (x *NodeScrub) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeScrub.ProtoReflect.Descriptor instead.
 func (*NodeScrub) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{28}
+	return file_points_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NodeScrub) GetNode() string {
@@ -1672,7 +1784,7 @@ type ScrubReply struct {
 
 func (x *ScrubReply) Reset() {
 	*x = ScrubReply{}
-	mi := &file_points_proto_msgTypes[29]
+	mi := &file_points_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1796,7 @@ func (x *ScrubReply) String() string {
 func (*ScrubReply) ProtoMessage() {}
 
 func (x *ScrubReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[29]
+	mi := &file_points_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1809,7 @@ func (x *ScrubReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReply.ProtoReflect.Descriptor instead.
 func (*ScrubReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{29}
+	return file_points_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ScrubReply) GetNodes() []*NodeScrub {
@@ -1719,7 +1831,7 @@ type MoveDisksRequest struct {
 
 func (x *MoveDisksRequest) Reset() {
 	*x = MoveDisksRequest{}
-	mi := &file_points_proto_msgTypes[30]
+	mi := &file_points_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1843,7 @@ func (x *MoveDisksRequest) String() string {
 func (*MoveDisksRequest) ProtoMessage() {}
 
 func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[30]
+	mi := &file_points_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1856,7 @@ func (x *MoveDisksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDisksRequest.ProtoReflect.Descriptor instead.
 func (*MoveDisksRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{30}
+	return file_points_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MoveDisksRequest) GetGroup() []byte {
@@ -1783,7 +1895,7 @@ type MoveDisksReply struct {
 
 func (x *MoveDisksReply) Reset() {
 	*x = MoveDisksReply{}
-	mi := &file_points_proto_msgTypes[31]
+	mi := &file_points_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1907,7 @@ func (x *MoveDisksReply) String() string {
 func (*MoveDisksReply) ProtoMessage() {}
 
 func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[31]
+	mi := &file_points_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1920,7 @@ func (x *MoveDisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveDisksReply.ProtoReflect.Descriptor instead.
 func (*MoveDisksReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{31}
+	return file_points_proto_rawDescGZIP(), []int{33}
 }
 
 type TogetherRequest struct {
@@ -1820,7 +1932,7 @@ type TogetherRequest struct {
 
 func (x *TogetherRequest) Reset() {
 	*x = TogetherRequest{}
-	mi := &file_points_proto_msgTypes[32]
+	mi := &file_points_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +1944,7 @@ func (x *TogetherRequest) String() string {
 func (*TogetherRequest) ProtoMessage() {}
 
 func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[32]
+	mi := &file_points_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +1957,7 @@ func (x *TogetherRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TogetherRequest.ProtoReflect.Descriptor instead.
 func (*TogetherRequest) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{32}
+	return file_points_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TogetherRequest) GetPoint() *Point {
@@ -1864,7 +1976,7 @@ type TogetherReply struct {
 
 func (x *TogetherReply) Reset() {
 	*x = TogetherReply{}
-	mi := &file_points_proto_msgTypes[33]
+	mi := &file_points_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +1988,7 @@ func (x *TogetherReply) String() string {
 func (*TogetherReply) ProtoMessage() {}
 
 func (x *TogetherReply) ProtoReflect() protoreflect.Message {
-	mi := &file_points_proto_msgTypes[33]
+	mi := &file_points_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2001,7 @@ func (x *TogetherReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TogetherReply.ProtoReflect.Descriptor instead.
 func (*TogetherReply) Descriptor() ([]byte, []int) {
-	return file_points_proto_rawDescGZIP(), []int{33}
+	return file_points_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TogetherReply) GetGroups() [][]byte {
@@ -1933,10 +2045,11 @@ const file_points_proto_rawDesc = "" +
 	"\vPinsRequest\x12\x10\n" +
 	"\x03own\x18\x01 \x01(\bR\x03own\"-\n" +
 	"\tPinsReply\x12 \n" +
-	"\x04pins\x18\x01 \x03(\v2\f.weir.v1.PinR\x04pins\"R\n" +
+	"\x04pins\x18\x01 \x03(\v2\f.weir.v1.PinR\x04pins\"y\n" +
 	"\x0eSetRuleRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12*\n" +
-	"\x04rule\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\"\x0e\n" +
+	"\x04rule\x18\x02 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x12%\n" +
+	"\x0efollow_default\x18\x03 \x01(\bR\rfollowDefault\"\x0e\n" +
 	"\fSetRuleReply\"U\n" +
 	"\vRuleRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x120\n" +
@@ -1954,7 +2067,13 @@ const file_points_proto_rawDesc = "" +
 	"\x1aSetMinimumRetentionRequest\x12\x12\n" +
 	"\x04days\x18\x01 \x01(\rR\x04days\x12\x18\n" +
 	"\ashorten\x18\x02 \x01(\bR\ashorten\"\x1a\n" +
-	"\x18SetMinimumRetentionReply\"\x8e\x01\n" +
+	"\x18SetMinimumRetentionReply\"\x8c\x01\n" +
+	"\x12SetDefaultsRequest\x12*\n" +
+	"\x04rule\x18\x01 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x121\n" +
+	"\astandby\x18\x02 \x01(\v2\x17.weir.v1.StandbyDefaultR\astandby\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"(\n" +
+	"\x10SetDefaultsReply\x12\x14\n" +
+	"\x05drops\x18\x01 \x01(\x04R\x05drops\"\x8e\x01\n" +
 	"\x0eSetLockRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\rR\x04days\x12\x1f\n" +
@@ -2033,7 +2152,7 @@ const file_points_proto_rawDesc = "" +
 	"\x0fTogetherRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\"'\n" +
 	"\rTogetherReply\x12\x16\n" +
-	"\x06groups\x18\x01 \x03(\fR\x06groups2\xdc\a\n" +
+	"\x06groups\x18\x01 \x03(\fR\x06groups2\xa3\b\n" +
 	"\x06Points\x126\n" +
 	"\x06AddPin\x12\x16.weir.v1.AddPinRequest\x1a\x14.weir.v1.AddPinReply\x12?\n" +
 	"\tRemovePin\x12\x19.weir.v1.RemovePinRequest\x1a\x17.weir.v1.RemovePinReply\x120\n" +
@@ -2049,7 +2168,8 @@ const file_points_proto_rawDesc = "" +
 	"\x04Rule\x12\x14.weir.v1.RuleRequest\x1a\x12.weir.v1.RuleReply\x12<\n" +
 	"\bSetQuota\x12\x18.weir.v1.SetQuotaRequest\x1a\x16.weir.v1.SetQuotaReply\x129\n" +
 	"\aSetLock\x12\x17.weir.v1.SetLockRequest\x1a\x15.weir.v1.SetLockReply\x12]\n" +
-	"\x13SetMinimumRetention\x12#.weir.v1.SetMinimumRetentionRequest\x1a!.weir.v1.SetMinimumRetentionReply\x12B\n" +
+	"\x13SetMinimumRetention\x12#.weir.v1.SetMinimumRetentionRequest\x1a!.weir.v1.SetMinimumRetentionReply\x12E\n" +
+	"\vSetDefaults\x12\x1b.weir.v1.SetDefaultsRequest\x1a\x19.weir.v1.SetDefaultsReply\x12B\n" +
 	"\n" +
 	"SetMachine\x12\x1a.weir.v1.SetMachineRequest\x1a\x18.weir.v1.SetMachineReply\x129\n" +
 	"\aMachine\x12\x17.weir.v1.MachineRequest\x1a\x15.weir.v1.MachineReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
@@ -2066,7 +2186,7 @@ func file_points_proto_rawDescGZIP() []byte {
 	return file_points_proto_rawDescData
 }
 
-var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_points_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_points_proto_goTypes = []any{
 	(*SetMachineRequest)(nil),          // 0: weir.v1.SetMachineRequest
 	(*SetMachineReply)(nil),            // 1: weir.v1.SetMachineReply
@@ -2087,77 +2207,84 @@ var file_points_proto_goTypes = []any{
 	(*SetQuotaReply)(nil),              // 16: weir.v1.SetQuotaReply
 	(*SetMinimumRetentionRequest)(nil), // 17: weir.v1.SetMinimumRetentionRequest
 	(*SetMinimumRetentionReply)(nil),   // 18: weir.v1.SetMinimumRetentionReply
-	(*SetLockRequest)(nil),             // 19: weir.v1.SetLockRequest
-	(*SetLockReply)(nil),               // 20: weir.v1.SetLockReply
-	(*LockRoom)(nil),                   // 21: weir.v1.LockRoom
-	(*RepairDiskReply)(nil),            // 22: weir.v1.RepairDiskReply
-	(*ScrubRequest)(nil),               // 23: weir.v1.ScrubRequest
-	(*ScrubbedRequest)(nil),            // 24: weir.v1.ScrubbedRequest
-	(*MendRequest)(nil),                // 25: weir.v1.MendRequest
-	(*MendReply)(nil),                  // 26: weir.v1.MendReply
-	(*Damage)(nil),                     // 27: weir.v1.Damage
-	(*NodeScrub)(nil),                  // 28: weir.v1.NodeScrub
-	(*ScrubReply)(nil),                 // 29: weir.v1.ScrubReply
-	(*MoveDisksRequest)(nil),           // 30: weir.v1.MoveDisksRequest
-	(*MoveDisksReply)(nil),             // 31: weir.v1.MoveDisksReply
-	(*TogetherRequest)(nil),            // 32: weir.v1.TogetherRequest
-	(*TogetherReply)(nil),              // 33: weir.v1.TogetherReply
-	(*Point)(nil),                      // 34: weir.v1.Point
-	(*RetentionRule)(nil),              // 35: weir.v1.RetentionRule
-	(*VerifyDiskReply)(nil),            // 36: weir.v1.VerifyDiskReply
-	(*VerifyDiskRequest)(nil),          // 37: weir.v1.VerifyDiskRequest
+	(*SetDefaultsRequest)(nil),         // 19: weir.v1.SetDefaultsRequest
+	(*SetDefaultsReply)(nil),           // 20: weir.v1.SetDefaultsReply
+	(*SetLockRequest)(nil),             // 21: weir.v1.SetLockRequest
+	(*SetLockReply)(nil),               // 22: weir.v1.SetLockReply
+	(*LockRoom)(nil),                   // 23: weir.v1.LockRoom
+	(*RepairDiskReply)(nil),            // 24: weir.v1.RepairDiskReply
+	(*ScrubRequest)(nil),               // 25: weir.v1.ScrubRequest
+	(*ScrubbedRequest)(nil),            // 26: weir.v1.ScrubbedRequest
+	(*MendRequest)(nil),                // 27: weir.v1.MendRequest
+	(*MendReply)(nil),                  // 28: weir.v1.MendReply
+	(*Damage)(nil),                     // 29: weir.v1.Damage
+	(*NodeScrub)(nil),                  // 30: weir.v1.NodeScrub
+	(*ScrubReply)(nil),                 // 31: weir.v1.ScrubReply
+	(*MoveDisksRequest)(nil),           // 32: weir.v1.MoveDisksRequest
+	(*MoveDisksReply)(nil),             // 33: weir.v1.MoveDisksReply
+	(*TogetherRequest)(nil),            // 34: weir.v1.TogetherRequest
+	(*TogetherReply)(nil),              // 35: weir.v1.TogetherReply
+	(*Point)(nil),                      // 36: weir.v1.Point
+	(*RetentionRule)(nil),              // 37: weir.v1.RetentionRule
+	(*StandbyDefault)(nil),             // 38: weir.v1.StandbyDefault
+	(*VerifyDiskReply)(nil),            // 39: weir.v1.VerifyDiskReply
+	(*VerifyDiskRequest)(nil),          // 40: weir.v1.VerifyDiskRequest
 }
 var file_points_proto_depIdxs = []int32{
-	34, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
+	36, // 0: weir.v1.Pin.point:type_name -> weir.v1.Point
 	4,  // 1: weir.v1.AddPinRequest.pin:type_name -> weir.v1.Pin
 	4,  // 2: weir.v1.PinsReply.pins:type_name -> weir.v1.Pin
-	35, // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
-	35, // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
-	35, // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
-	21, // 6: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
-	36, // 7: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
-	36, // 8: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
-	27, // 9: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
-	27, // 10: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
-	28, // 11: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
-	34, // 12: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
-	5,  // 13: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
-	7,  // 14: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
-	9,  // 15: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
-	30, // 16: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
-	32, // 17: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
-	11, // 18: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
-	23, // 19: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
-	24, // 20: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
-	25, // 21: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
-	37, // 22: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
-	13, // 23: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
-	15, // 24: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
-	19, // 25: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
-	17, // 26: weir.v1.Points.SetMinimumRetention:input_type -> weir.v1.SetMinimumRetentionRequest
-	0,  // 27: weir.v1.Points.SetMachine:input_type -> weir.v1.SetMachineRequest
-	2,  // 28: weir.v1.Points.Machine:input_type -> weir.v1.MachineRequest
-	6,  // 29: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
-	8,  // 30: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
-	10, // 31: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
-	31, // 32: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
-	33, // 33: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
-	12, // 34: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
-	29, // 35: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
-	29, // 36: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
-	26, // 37: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
-	22, // 38: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
-	14, // 39: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
-	16, // 40: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
-	20, // 41: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
-	18, // 42: weir.v1.Points.SetMinimumRetention:output_type -> weir.v1.SetMinimumRetentionReply
-	1,  // 43: weir.v1.Points.SetMachine:output_type -> weir.v1.SetMachineReply
-	3,  // 44: weir.v1.Points.Machine:output_type -> weir.v1.MachineReply
-	29, // [29:45] is the sub-list for method output_type
-	13, // [13:29] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	37, // 3: weir.v1.SetRuleRequest.rule:type_name -> weir.v1.RetentionRule
+	37, // 4: weir.v1.RuleRequest.instead:type_name -> weir.v1.RetentionRule
+	37, // 5: weir.v1.RuleReply.rule:type_name -> weir.v1.RetentionRule
+	37, // 6: weir.v1.SetDefaultsRequest.rule:type_name -> weir.v1.RetentionRule
+	38, // 7: weir.v1.SetDefaultsRequest.standby:type_name -> weir.v1.StandbyDefault
+	23, // 8: weir.v1.SetLockReply.room:type_name -> weir.v1.LockRoom
+	39, // 9: weir.v1.RepairDiskReply.found:type_name -> weir.v1.VerifyDiskReply
+	39, // 10: weir.v1.RepairDiskReply.after:type_name -> weir.v1.VerifyDiskReply
+	29, // 11: weir.v1.MendReply.damages:type_name -> weir.v1.Damage
+	29, // 12: weir.v1.NodeScrub.damages:type_name -> weir.v1.Damage
+	30, // 13: weir.v1.ScrubReply.nodes:type_name -> weir.v1.NodeScrub
+	36, // 14: weir.v1.TogetherRequest.point:type_name -> weir.v1.Point
+	5,  // 15: weir.v1.Points.AddPin:input_type -> weir.v1.AddPinRequest
+	7,  // 16: weir.v1.Points.RemovePin:input_type -> weir.v1.RemovePinRequest
+	9,  // 17: weir.v1.Points.Pins:input_type -> weir.v1.PinsRequest
+	32, // 18: weir.v1.Points.MoveDisks:input_type -> weir.v1.MoveDisksRequest
+	34, // 19: weir.v1.Points.Together:input_type -> weir.v1.TogetherRequest
+	11, // 20: weir.v1.Points.SetRule:input_type -> weir.v1.SetRuleRequest
+	25, // 21: weir.v1.Points.Scrub:input_type -> weir.v1.ScrubRequest
+	26, // 22: weir.v1.Points.Scrubbed:input_type -> weir.v1.ScrubbedRequest
+	27, // 23: weir.v1.Points.Mend:input_type -> weir.v1.MendRequest
+	40, // 24: weir.v1.Points.RepairDisk:input_type -> weir.v1.VerifyDiskRequest
+	13, // 25: weir.v1.Points.Rule:input_type -> weir.v1.RuleRequest
+	15, // 26: weir.v1.Points.SetQuota:input_type -> weir.v1.SetQuotaRequest
+	21, // 27: weir.v1.Points.SetLock:input_type -> weir.v1.SetLockRequest
+	17, // 28: weir.v1.Points.SetMinimumRetention:input_type -> weir.v1.SetMinimumRetentionRequest
+	19, // 29: weir.v1.Points.SetDefaults:input_type -> weir.v1.SetDefaultsRequest
+	0,  // 30: weir.v1.Points.SetMachine:input_type -> weir.v1.SetMachineRequest
+	2,  // 31: weir.v1.Points.Machine:input_type -> weir.v1.MachineRequest
+	6,  // 32: weir.v1.Points.AddPin:output_type -> weir.v1.AddPinReply
+	8,  // 33: weir.v1.Points.RemovePin:output_type -> weir.v1.RemovePinReply
+	10, // 34: weir.v1.Points.Pins:output_type -> weir.v1.PinsReply
+	33, // 35: weir.v1.Points.MoveDisks:output_type -> weir.v1.MoveDisksReply
+	35, // 36: weir.v1.Points.Together:output_type -> weir.v1.TogetherReply
+	12, // 37: weir.v1.Points.SetRule:output_type -> weir.v1.SetRuleReply
+	31, // 38: weir.v1.Points.Scrub:output_type -> weir.v1.ScrubReply
+	31, // 39: weir.v1.Points.Scrubbed:output_type -> weir.v1.ScrubReply
+	28, // 40: weir.v1.Points.Mend:output_type -> weir.v1.MendReply
+	24, // 41: weir.v1.Points.RepairDisk:output_type -> weir.v1.RepairDiskReply
+	14, // 42: weir.v1.Points.Rule:output_type -> weir.v1.RuleReply
+	16, // 43: weir.v1.Points.SetQuota:output_type -> weir.v1.SetQuotaReply
+	22, // 44: weir.v1.Points.SetLock:output_type -> weir.v1.SetLockReply
+	18, // 45: weir.v1.Points.SetMinimumRetention:output_type -> weir.v1.SetMinimumRetentionReply
+	20, // 46: weir.v1.Points.SetDefaults:output_type -> weir.v1.SetDefaultsReply
+	1,  // 47: weir.v1.Points.SetMachine:output_type -> weir.v1.SetMachineReply
+	3,  // 48: weir.v1.Points.Machine:output_type -> weir.v1.MachineReply
+	32, // [32:49] is the sub-list for method output_type
+	15, // [15:32] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_points_proto_init() }
@@ -2172,7 +2299,7 @@ func file_points_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_points_proto_rawDesc), len(file_points_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

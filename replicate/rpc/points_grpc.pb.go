@@ -36,6 +36,7 @@ const (
 	Points_SetQuota_FullMethodName            = "/weir.v1.Points/SetQuota"
 	Points_SetLock_FullMethodName             = "/weir.v1.Points/SetLock"
 	Points_SetMinimumRetention_FullMethodName = "/weir.v1.Points/SetMinimumRetention"
+	Points_SetDefaults_FullMethodName         = "/weir.v1.Points/SetDefaults"
 	Points_SetMachine_FullMethodName          = "/weir.v1.Points/SetMachine"
 	Points_Machine_FullMethodName             = "/weir.v1.Points/Machine"
 )
@@ -77,6 +78,8 @@ type PointsClient interface {
 	SetLock(ctx context.Context, in *SetLockRequest, opts ...grpc.CallOption) (*SetLockReply, error)
 	// SetMinimumRetention sets for how many days the cluster locks points of every group. Only nodes may call it. Leader only.
 	SetMinimumRetention(ctx context.Context, in *SetMinimumRetentionRequest, opts ...grpc.CallOption) (*SetMinimumRetentionReply, error)
+	// SetDefaults changes the default retention rule and standby directory. Only nodes may call it. Leader only.
+	SetDefaults(ctx context.Context, in *SetDefaultsRequest, opts ...grpc.CallOption) (*SetDefaultsReply, error)
 	// SetMachine sets the machine definition of the points that the session commits from now on. Leader only.
 	SetMachine(ctx context.Context, in *SetMachineRequest, opts ...grpc.CallOption) (*SetMachineReply, error)
 	// Machine returns the machine definition of a point. Leader only.
@@ -231,6 +234,16 @@ func (c *pointsClient) SetMinimumRetention(ctx context.Context, in *SetMinimumRe
 	return out, nil
 }
 
+func (c *pointsClient) SetDefaults(ctx context.Context, in *SetDefaultsRequest, opts ...grpc.CallOption) (*SetDefaultsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetDefaultsReply)
+	err := c.cc.Invoke(ctx, Points_SetDefaults_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *pointsClient) SetMachine(ctx context.Context, in *SetMachineRequest, opts ...grpc.CallOption) (*SetMachineReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SetMachineReply)
@@ -288,6 +301,8 @@ type PointsServer interface {
 	SetLock(context.Context, *SetLockRequest) (*SetLockReply, error)
 	// SetMinimumRetention sets for how many days the cluster locks points of every group. Only nodes may call it. Leader only.
 	SetMinimumRetention(context.Context, *SetMinimumRetentionRequest) (*SetMinimumRetentionReply, error)
+	// SetDefaults changes the default retention rule and standby directory. Only nodes may call it. Leader only.
+	SetDefaults(context.Context, *SetDefaultsRequest) (*SetDefaultsReply, error)
 	// SetMachine sets the machine definition of the points that the session commits from now on. Leader only.
 	SetMachine(context.Context, *SetMachineRequest) (*SetMachineReply, error)
 	// Machine returns the machine definition of a point. Leader only.
@@ -343,6 +358,9 @@ func (UnimplementedPointsServer) SetLock(context.Context, *SetLockRequest) (*Set
 }
 func (UnimplementedPointsServer) SetMinimumRetention(context.Context, *SetMinimumRetentionRequest) (*SetMinimumRetentionReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetMinimumRetention not implemented")
+}
+func (UnimplementedPointsServer) SetDefaults(context.Context, *SetDefaultsRequest) (*SetDefaultsReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method SetDefaults not implemented")
 }
 func (UnimplementedPointsServer) SetMachine(context.Context, *SetMachineRequest) (*SetMachineReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetMachine not implemented")
@@ -623,6 +641,24 @@ func _Points_SetMinimumRetention_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Points_SetDefaults_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetDefaultsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PointsServer).SetDefaults(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Points_SetDefaults_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PointsServer).SetDefaults(ctx, req.(*SetDefaultsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Points_SetMachine_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetMachineRequest)
 	if err := dec(in); err != nil {
@@ -721,6 +757,10 @@ var Points_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetMinimumRetention",
 			Handler:    _Points_SetMinimumRetention_Handler,
+		},
+		{
+			MethodName: "SetDefaults",
+			Handler:    _Points_SetDefaults_Handler,
 		},
 		{
 			MethodName: "SetMachine",

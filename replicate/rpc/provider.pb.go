@@ -953,8 +953,9 @@ func (x *CommitReply) GetStuck() *Stuck {
 type DeleteGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // only report what would be deleted, or why the call would be refused
-	Override      bool                   `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`           // the minimum retention does not apply; it counts only if the caller is a node
+	DryRun        bool                   `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                      // only report what would be deleted, or why the call would be refused
+	Override      bool                   `protobuf:"varint,3,opt,name=override,proto3" json:"override,omitempty"`                                // the minimum retention does not apply; it counts only if the caller is a node
+	RecordVersion uint64                 `protobuf:"varint,4,opt,name=record_version,json=recordVersion,proto3" json:"record_version,omitempty"` // if not 0, the record of the group's machine must still have this version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1008,6 +1009,13 @@ func (x *DeleteGroupRequest) GetOverride() bool {
 		return x.Override
 	}
 	return false
+}
+
+func (x *DeleteGroupRequest) GetRecordVersion() uint64 {
+	if x != nil {
+		return x.RecordVersion
+	}
+	return 0
 }
 
 type DeleteGroupReply struct {
@@ -3640,12 +3648,13 @@ type Kept struct {
 	Oldest        int64                  `protobuf:"varint,1,opt,name=oldest,proto3" json:"oldest,omitempty"` // time of the oldest unnamed point, Unix nanoseconds; 0: there is no point
 	LockDays      uint32                 `protobuf:"varint,2,opt,name=lock_days,json=lockDays,proto3" json:"lock_days,omitempty"`
 	LockedPoints  uint32                 `protobuf:"varint,3,opt,name=locked_points,json=lockedPoints,proto3" json:"locked_points,omitempty"`
-	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                              // growth of a locked group, in bytes per day; 0: none, or unknown
-	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"`    // the retention rule is the default of an earlier version, and nobody has confirmed it
-	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                            // the cluster has replaced such an old default with its current default
-	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`                                  // absent from nodes before release 0.5.0
-	MinimumDays   uint32                 `protobuf:"varint,7,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the cluster's minimum retention
-	Refused       *RefusedDeletion       `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`                             // the latest one; absent a day after it
+	Growth        uint64                 `protobuf:"varint,4,opt,name=growth,proto3" json:"growth,omitempty"`                               // growth of a locked group, in bytes per day; 0: none, or unknown
+	OldDefault    bool                   `protobuf:"varint,5,opt,name=old_default,json=oldDefault,proto3" json:"old_default,omitempty"`     // the retention rule is the default of an earlier version, and nobody has confirmed it
+	Adopted       bool                   `protobuf:"varint,6,opt,name=adopted,proto3" json:"adopted,omitempty"`                             // the cluster has replaced such an old default with its current default
+	Rule          *RetentionRule         `protobuf:"bytes,30,opt,name=rule,proto3" json:"rule,omitempty"`                                   // absent from nodes before release 0.5.0
+	MinimumDays   uint32                 `protobuf:"varint,7,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"`  // the cluster's minimum retention
+	Refused       *RefusedDeletion       `protobuf:"bytes,8,opt,name=refused,proto3" json:"refused,omitempty"`                              // the latest one; absent a day after it
+	DefaultRule   bool                   `protobuf:"varint,31,opt,name=default_rule,json=defaultRule,proto3" json:"default_rule,omitempty"` // the rule changes with the cluster's default
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3741,6 +3750,13 @@ func (x *Kept) GetRefused() *RefusedDeletion {
 		return x.Refused
 	}
 	return nil
+}
+
+func (x *Kept) GetDefaultRule() bool {
+	if x != nil {
+		return x.DefaultRule
+	}
+	return false
 }
 
 // RefusedDeletion is a gateway's attempt to delete points that the minimum retention keeps.
@@ -4489,6 +4505,7 @@ type StatusReply struct {
 	Hosts         []*HostRecord          `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`                                 // not for gateways
 	MinimumDays   uint32                 `protobuf:"varint,20,opt,name=minimum_days,json=minimumDays,proto3" json:"minimum_days,omitempty"` // the minimum retention of all groups; 0: none
 	Level         uint32                 `protobuf:"varint,11,opt,name=level,proto3" json:"level,omitempty"`                                // the feature level that all nodes support; 0: the node is older than level 11
+	Defaults      *Defaults              `protobuf:"bytes,21,opt,name=defaults,proto3" json:"defaults,omitempty"`                           // absent from nodes before release 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4605,6 +4622,13 @@ func (x *StatusReply) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *StatusReply) GetDefaults() *Defaults {
+	if x != nil {
+		return x.Defaults
+	}
+	return nil
 }
 
 type JoinRequest struct {
@@ -4904,6 +4928,119 @@ func (x *FetchPackRequest) GetId() []byte {
 	return nil
 }
 
+// Defaults are the settings of the groups and machines that have none of their own.
+type Defaults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rule          *RetentionRule         `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	RuleChosen    bool                   `protobuf:"varint,2,opt,name=rule_chosen,json=ruleChosen,proto3" json:"rule_chosen,omitempty"` // an operator has set the rule
+	Standby       *StandbyDefault        `protobuf:"bytes,3,opt,name=standby,proto3" json:"standby,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Defaults) Reset() {
+	*x = Defaults{}
+	mi := &file_provider_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Defaults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Defaults) ProtoMessage() {}
+
+func (x *Defaults) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Defaults.ProtoReflect.Descriptor instead.
+func (*Defaults) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *Defaults) GetRule() *RetentionRule {
+	if x != nil {
+		return x.Rule
+	}
+	return nil
+}
+
+func (x *Defaults) GetRuleChosen() bool {
+	if x != nil {
+		return x.RuleChosen
+	}
+	return false
+}
+
+func (x *Defaults) GetStandby() *StandbyDefault {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+type StandbyDefault struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"` // empty: none
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyDefault) Reset() {
+	*x = StandbyDefault{}
+	mi := &file_provider_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyDefault) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyDefault) ProtoMessage() {}
+
+func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyDefault.ProtoReflect.Descriptor instead.
+func (*StandbyDefault) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *StandbyDefault) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *StandbyDefault) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 var File_provider_proto protoreflect.FileDescriptor
 
 const file_provider_proto_rawDesc = "" +
@@ -4995,11 +5132,12 @@ const file_provider_proto_rawDesc = "" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
 	"\ftakes_deltas\x18\x03 \x01(\bR\vtakesDeltas\x12$\n" +
-	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"_\n" +
+	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"\x86\x01\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1a\n" +
-	"\boverride\x18\x03 \x01(\bR\boverride\"@\n" +
+	"\boverride\x18\x03 \x01(\bR\boverride\x12%\n" +
+	"\x0erecord_version\x18\x04 \x01(\x04R\rrecordVersion\"@\n" +
 	"\x10DeleteGroupReply\x12\x16\n" +
 	"\x06points\x18\x01 \x01(\x04R\x06points\x12\x14\n" +
 	"\x05named\x18\x02 \x01(\x04R\x05named\"\xd4\x02\n" +
@@ -5210,7 +5348,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x04lost\x18\x04 \x01(\x04R\x04lost\x12\x1f\n" +
 	"\voldest_lost\x18\x05 \x01(\tR\n" +
 	"oldestLost\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xb6\x02\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xd9\x02\n" +
 	"\x04Kept\x12\x16\n" +
 	"\x06oldest\x18\x01 \x01(\x03R\x06oldest\x12\x1b\n" +
 	"\tlock_days\x18\x02 \x01(\rR\blockDays\x12#\n" +
@@ -5221,7 +5359,8 @@ const file_provider_proto_rawDesc = "" +
 	"\aadopted\x18\x06 \x01(\bR\aadopted\x12*\n" +
 	"\x04rule\x18\x1e \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x12!\n" +
 	"\fminimum_days\x18\a \x01(\rR\vminimumDays\x122\n" +
-	"\arefused\x18\b \x01(\v2\x18.weir.v1.RefusedDeletionR\arefused\"W\n" +
+	"\arefused\x18\b \x01(\v2\x18.weir.v1.RefusedDeletionR\arefused\x12!\n" +
+	"\fdefault_rule\x18\x1f \x01(\bR\vdefaultRule\"W\n" +
 	"\x0fRefusedDeletion\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x12\n" +
@@ -5290,7 +5429,7 @@ const file_provider_proto_rawDesc = "" +
 	"\bGroupLag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x15\n" +
 	"\x06lag_ms\x18\x02 \x01(\x03R\x05lagMs\x12\x14\n" +
-	"\x05moved\x18\x03 \x01(\bR\x05moved\"\x90\x03\n" +
+	"\x05moved\x18\x03 \x01(\bR\x05moved\"\xbf\x03\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -5304,7 +5443,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x05hosts\x18\n" +
 	" \x03(\v2\x13.weir.v1.HostRecordR\x05hosts\x12!\n" +
 	"\fminimum_days\x18\x14 \x01(\rR\vminimumDays\x12\x14\n" +
-	"\x05level\x18\v \x01(\rR\x05level\"a\n" +
+	"\x05level\x18\v \x01(\rR\x05level\x12-\n" +
+	"\bdefaults\x18\x15 \x01(\v2\x11.weir.v1.DefaultsR\bdefaults\"a\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5320,7 +5460,15 @@ const file_provider_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\"8\n" +
 	"\x10FetchPackRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\fR\x02id2\x97\v\n" +
+	"\x02id\x18\x02 \x01(\fR\x02id\"\x8a\x01\n" +
+	"\bDefaults\x12*\n" +
+	"\x04rule\x18\x01 \x01(\v2\x16.weir.v1.RetentionRuleR\x04rule\x12\x1f\n" +
+	"\vrule_chosen\x18\x02 \x01(\bR\n" +
+	"ruleChosen\x121\n" +
+	"\astandby\x18\x03 \x01(\v2\x17.weir.v1.StandbyDefaultR\astandby\"B\n" +
+	"\x0eStandbyDefault\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node2\x97\v\n" +
 	"\bProvider\x12E\n" +
 	"\vOpenSession\x12\x1b.weir.v1.OpenSessionRequest\x1a\x19.weir.v1.OpenSessionReply\x12?\n" +
 	"\tHavePacks\x12\x19.weir.v1.HavePacksRequest\x1a\x17.weir.v1.HavePacksReply\x126\n" +
@@ -5360,7 +5508,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),                // 0: weir.v1.Point
 	(*PackRef)(nil),              // 1: weir.v1.PackRef
@@ -5428,12 +5576,14 @@ var file_provider_proto_goTypes = []any{
 	(*RemoveReply)(nil),          // 63: weir.v1.RemoveReply
 	(*PutPackReply)(nil),         // 64: weir.v1.PutPackReply
 	(*FetchPackRequest)(nil),     // 65: weir.v1.FetchPackRequest
-	(*MachineRecord)(nil),        // 66: weir.v1.MachineRecord
-	(*HostRecord)(nil),           // 67: weir.v1.HostRecord
-	(*ChangeMachineRequest)(nil), // 68: weir.v1.ChangeMachineRequest
-	(*ChangeHostRequest)(nil),    // 69: weir.v1.ChangeHostRequest
-	(*ChangeMachineReply)(nil),   // 70: weir.v1.ChangeMachineReply
-	(*ChangeHostReply)(nil),      // 71: weir.v1.ChangeHostReply
+	(*Defaults)(nil),             // 66: weir.v1.Defaults
+	(*StandbyDefault)(nil),       // 67: weir.v1.StandbyDefault
+	(*MachineRecord)(nil),        // 68: weir.v1.MachineRecord
+	(*HostRecord)(nil),           // 69: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil), // 70: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),    // 71: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),   // 72: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),      // 73: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -5491,63 +5641,66 @@ var file_provider_proto_depIdxs = []int32{
 	54, // 52: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
 	7,  // 53: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
 	53, // 54: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	66, // 55: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	68, // 55: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
 	57, // 56: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
 	56, // 57: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
 	58, // 58: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
 	57, // 59: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
 	48, // 60: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
 	52, // 61: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	67, // 62: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	4,  // 63: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 64: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 65: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 66: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	68, // 67: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	69, // 68: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 69: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 70: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 71: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	22, // 72: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	24, // 73: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	27, // 74: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	29, // 75: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	31, // 76: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	33, // 77: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	39, // 78: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	41, // 79: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	43, // 80: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	46, // 81: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	55, // 82: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	60, // 83: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	62, // 84: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 85: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 86: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 87: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 88: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	70, // 89: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	71, // 90: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 91: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 92: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 93: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	23, // 94: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	25, // 95: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	28, // 96: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	30, // 97: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	32, // 98: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	36, // 99: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	40, // 100: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	42, // 101: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	45, // 102: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	47, // 103: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	59, // 104: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	61, // 105: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	63, // 106: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	85, // [85:107] is the sub-list for method output_type
-	63, // [63:85] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	69, // 62: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	66, // 63: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
+	21, // 64: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
+	67, // 65: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
+	4,  // 66: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 67: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 68: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 69: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	70, // 70: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	71, // 71: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 72: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 73: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 74: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	22, // 75: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	24, // 76: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	27, // 77: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	29, // 78: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	31, // 79: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	33, // 80: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	39, // 81: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	41, // 82: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	43, // 83: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	46, // 84: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	55, // 85: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	60, // 86: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	62, // 87: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 88: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 89: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 90: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 91: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	72, // 92: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	73, // 93: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 94: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 95: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 96: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	23, // 97: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	25, // 98: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	28, // 99: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	30, // 100: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	32, // 101: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	36, // 102: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	40, // 103: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	42, // 104: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	45, // 105: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	47, // 106: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	59, // 107: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	61, // 108: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	63, // 109: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	88, // [88:110] is the sub-list for method output_type
+	66, // [66:88] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5563,7 +5716,7 @@ func file_provider_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   66,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -36,7 +36,7 @@ type Client struct {
 	book      *addressBook
 
 	Conn     *rpc.Client
-	Calls    rpc.ProviderClient
+	Records  // its Calls use Conn
 	identity *certs.Loaded
 	self     Reporter
 	changes  rpc.StatusWatch // used only by the polling goroutine

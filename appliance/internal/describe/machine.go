@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -10,18 +11,52 @@ import (
 )
 
 // FindMachine returns the group of the machine with the given name, or nil. If a gateway has replaced the machine's group, it returns
-// the one that has a protector, and otherwise the one with the newer point.
+// the one that has a protector, and otherwise the one with the newer point. The name of a VM counts only if no current machine has it,
+// because a gateway can give its VMs any name.
 func FindMachine(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus) {
 	for _, g := range groups {
 		if name != "" && g.GetMachine().GetName() == name && (found == nil || Supersedes(g, found)) {
 			found = g
 		}
 	}
+	if found != nil && !Retired(found) {
+		return found
+	}
+	if g := findVM(groups, name); g != nil && (found == nil || !Retired(g)) {
+		return g
+	}
 	return found
+}
+
+// findVM returns the group of the only machine whose VM has a name, or nil. It prefers machines that are not retired.
+func findVM(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus) {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g *rpc.GroupStatus) bool { return name == "" || VMName(g.GetMachine()) != name })
+	for _, g := range groups {
+		if found == nil || Supersedes(g, found) {
+			found = g
+		}
+	}
+	for _, g := range groups {
+		if Retired(g) == Retired(found) && g.GetMachine().GetName() != found.GetMachine().GetName() {
+			return nil
+		}
+	}
+	return found
+}
+
+// VMName returns the name of a machine's VM at its home, or "" if that is the machine's name or is not known.
+func VMName(m *rpc.MachineRecord) string {
+	if name := m.GetHome().GetDomain(); name != m.GetName() {
+		return name
+	}
+	return ""
 }
 
 // Supersedes reports whether a is the more current of two groups of one machine.
 func Supersedes(a, b *rpc.GroupStatus) bool {
+	if Retired(a) != Retired(b) {
+		return Retired(b)
+	}
 	if away := a.GetMachine().GetLive() != nil; away != (b.GetMachine().GetLive() != nil) {
 		return away
 	}
@@ -144,6 +179,7 @@ func TwoCopiesAction(m *rpc.MachineRecord) string {
 
 // NameMachine adds the name and the interval of a machine to the status of its group.
 func NameMachine(out *api.Group, m *rpc.MachineRecord) {
+	out.VMName, out.FreeAt = VMName(m), FreeAt(m.GetRetirement())
 	if out.Machine = m.GetName(); m.GetKind() != "" {
 		out.RoundSeconds = float64(m.GetEveryMs()) / 1000
 	}

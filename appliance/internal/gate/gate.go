@@ -22,7 +22,7 @@ type Op struct {
 // blockedBy reports whether op must not start while other is in progress.
 func (op Op) blockedBy(other Op) bool {
 	r := &table[op.Kind]
-	return other.Kind == DeleteGroup || other.Kind == DropGroup || slices.Contains(r.blockedBy, other.Kind) ||
+	return other.Kind == DeleteGroup || other.Kind == DropGroup || other.Kind == DropRetired || slices.Contains(r.blockedBy, other.Kind) ||
 		op.Subject == other.Subject && slices.Contains(r.blockedBySame, other.Kind)
 }
 

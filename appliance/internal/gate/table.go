@@ -29,6 +29,8 @@ const (
 	StartAtStandby  // at a provider node, a failover or its repetition without force; the subject is the group's UUID
 	Adoption        // also reported from stored state, until the protector runs
 	DropGroup       // the deletion of a machine's outdated copy, which is a step of an adoption or a failback
+	Retire          // at a provider node, until the decision is recorded; the subject is the group's UUID
+	DropRetired     // the deletion of a retired machine's copy at a gateway
 
 	// These kinds are only reported from stored state, through Gate.Watch.
 	ActiveMigration
@@ -69,7 +71,7 @@ var needGroup = []Kind{StartMigration, ActiveMigration, Failback, PendingDecisio
 	StartProtection, ActiveProtection, RestoreMachine, UnfinishedRestore, RestoreCopy, UnfinishedCopy}
 
 // table is the conflict table. It is not symmetric: a cutover may start during a freeze, because it waits for the thaw hook, but a
-// freeze may not start during a cutover. DeleteGroup and DropGroup block every kind without being listed.
+// freeze may not start during a cutover. DeleteGroup, DropGroup and DropRetired block every kind without being listed.
 var table = [numKinds]row{
 	StartMigration: {
 		state: "a migration of group {group} is being started", advice: retrySoon,
@@ -86,7 +88,7 @@ var table = [numKinds]row{
 	},
 	Failover: {
 		state: "a failover of group {subject} is running", advice: interrupt,
-		blockedBySame: []Kind{Failover},
+		blockedBySame: []Kind{Failover, Retire},
 	},
 	Failback: {
 		state:     "a failback of group {group} is in progress",
@@ -164,11 +166,11 @@ var table = [numKinds]row{
 	MachineFailback: {
 		state: "machine {target} is part of a failback", advice: retrySoon,
 		blockedBy:     []Kind{Failback, Replace, ChangeVolume, StopProtection, RestoreMachine, UnfinishedRestore},
-		blockedBySame: []Kind{Failover},
+		blockedBySame: []Kind{Failover, Retire},
 	},
 	StartAtStandby: {
 		state: "the machine of group {subject} is being started at the standby site", advice: retrySoon,
-		blockedBySame: []Kind{MachineFailback},
+		blockedBySame: []Kind{MachineFailback, Retire},
 	},
 	Adoption: {
 		state:     "machine {group} is being adopted",
@@ -176,6 +178,14 @@ var table = [numKinds]row{
 		blockedBy: []Kind{Replace, RestoreMachine, UnfinishedRestore},
 	},
 	DropGroup: {state: "the outdated copy of machine {group} is being deleted", advice: retrySoon, blockedBy: needGroup},
+	Retire: {
+		state: "machine {target} is being retired", advice: retrySoon,
+		blockedBySame: []Kind{Failover, MachineFailback, StartAtStandby, Retire},
+	},
+	DropRetired: {
+		state: "machine {group} was retired, and its copy is being deleted", advice: retrySoon,
+		blockedBy: append([]Kind{MachineFailback, Adoption}, needGroup...),
+	},
 
 	ActiveMigration: {
 		state:  "a migration of group {group} is active",

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/migration"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
@@ -45,6 +46,21 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	}
 	defer gw.working.Done()
 	return gw.remove(ctx, entry, was, gate.DeleteGroup, true)
+}
+
+// DropRetired deletes this gateway's copy of a retired machine whose protection has ended, with its volumes.
+func (gw *Gateway) DropRetired(ctx context.Context, entry *group.Entry) error {
+	defer entry.BeginDecision()()
+	was := entry.Current()
+	if _, err := entry.Serving(); err != nil {
+		return err
+	}
+	if !gw.enter() {
+		return apierr.ErrStopping
+	}
+	defer gw.working.Done()
+	_, _ = migration.New(gw.groups).AbortMigration(ctx, entry.Name) // usually there is none; one that remains refuses the deletion
+	return gw.remove(ctx, entry, was, gate.DropRetired, false)
 }
 
 // remove closes and deletes a group. With keep, a directory that may have volumes is only renamed.
@@ -109,7 +125,7 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kin
 			return err
 		}
 		defer end()
-		if err := checkDeletable(g); err != nil {
+		if err := checkDeletable(g); err != nil && (kind != gate.DropRetired || g.Protector() == nil) { // no host attaches a machine's copy
 			return err
 		}
 		if len(g.Path.Volumes()) == 0 {

@@ -86,7 +86,7 @@ func checkSiteChange(sites api.SiteList, in api.SiteChange) error {
 
 func (c clusterRights) setSite(ctx context.Context, role, name, site string) error {
 	_, err := operate(ctx, c.s, removalTimeout, func(ctx context.Context, cl *rpc.Client) (*rpc.HostRecord, error) {
-		operator := cluster.Client{Calls: rpc.NewProviderClient(cl)}
+		operator := cluster.Records{Calls: rpc.NewProviderClient(cl)}
 		return operator.ChangeHost(ctx, role, name, func(h *rpc.HostRecord) error {
 			h.Site = site
 			return nil

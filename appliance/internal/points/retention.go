@@ -32,33 +32,51 @@ func NewPolicies(p *daemon.Process, c *cluster.Client, groups Groups) *Policies 
 // Retention implements admin.Retention.
 func (s *Policies) Retention(ctx context.Context, group string) (api.RetentionPlan, error) {
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
-		return s.retentionPlan(ctx, id, name, nil, false)
+		plan, err := s.retentionPlan(ctx, id, name, nil, false)
+		if err != nil {
+			return plan, err
+		}
+		st, err := s.cluster.Calls.Status(ctx, &rpc.StatusRequest{Only: id.UUID[:]})
+		plan.Default = cluster.GroupByID(st, id.String()).GetKept().GetDefaultRule()
+		return plan, apierr.FromCluster(err)
 	})
 }
 
 // SetRetention implements admin.Retention.
 func (s *Policies) SetRetention(ctx context.Context, group string, in api.RetentionSet) (api.RetentionPlan, error) {
-	r := in.Retention
-	if r.Last == 0 && r != (api.Retention{}) {
-		return api.RetentionPlan{}, api.Advise(fmt.Errorf("%w: a rule with minutes, hours, days, weeks, months or years must keep at least the last point", api.ErrInvalid),
-			"give --keep-last 1 or more")
-	}
 	return s.withGroup(ctx, group, func(ctx context.Context, id ident.GroupID, name string) (api.RetentionPlan, error) {
+		r, follows, err := s.requestedRule(ctx, in)
+		if err != nil {
+			return api.RetentionPlan{}, err
+		}
 		rule := describe.RetentionRule(r)
 		plan, err := s.retentionPlan(ctx, id, name, rule, in.DryRun)
 		if err == nil && plan.Retention != r { // the leader would keep fewer points than requested
 			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support minutely retention", rpc.ErrTooOld))
 		}
-		if err != nil || in.DryRun {
+		if plan.Default = follows; err != nil || in.DryRun {
 			return plan, err
 		}
-		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule}); err != nil {
+		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule, FollowDefault: follows}); err != nil {
 			return plan, apierr.FromCluster(err)
 		}
 		s.proc.EventsOf(name)("info", "retention.set", fmt.Sprintf("group %s keeps %s; %s deleted", name, r.Text(),
 			english.Plural(len(plan.Drops)+plan.Unlisted, "point is", "points are")))
 		return plan, nil
 	})
+}
+
+// requestedRule returns the rule of a request, and whether it follows the default. Until an operator sets a default, a request for it
+// gets the rule of one week, even if the cluster was started with keep_last.
+func (s *Policies) requestedRule(ctx context.Context, in api.RetentionSet) (_ api.Retention, follows bool, _ error) {
+	if !in.Default {
+		return withLast(in.Retention), false, nil
+	}
+	st, err := s.cluster.Refresh(ctx)
+	if r := describe.Retention(st.GetDefaults().GetRule()); st.GetDefaults().GetRuleChosen() || r == DefaultRetention() {
+		return r, true, nil
+	}
+	return DefaultRetention(), false, err
 }
 
 func (s *Policies) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {

@@ -28,6 +28,8 @@ type hostRecord struct {
 	Daemons map[string]scratch `json:"daemons,omitempty"`
 	// Guards holds the site guards, by the UUID of their VM.
 	Guards map[string]guard `json:"guards,omitempty"`
+	// Retired holds the UUIDs of the VMs whose latest machine was retired. Only a request that names such a VM protects it again.
+	Retired map[string]bool `json:"retired,omitempty"`
 }
 
 // scratch holds the settings of a request that apply only to this host.
@@ -87,7 +89,9 @@ func store[R stored](s *Service, machine, name string, r R) error {
 
 // changeHost changes the host's record durably. The caller holds mu.
 func (s *Service) changeHost(change func(hostRecord)) error {
-	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}, Daemons: map[string]scratch{}, Guards: map[string]guard{}}
+	next := hostRecord{Rules: map[string]api.VMProtect{}, Machines: map[string]string{}, Daemons: map[string]scratch{}, Guards: map[string]guard{},
+		Retired: map[string]bool{}}
+	maps.Copy(next.Retired, s.host.Retired)
 	maps.Copy(next.Guards, s.host.Guards)
 	maps.Copy(next.Daemons, s.host.Daemons)
 	maps.Copy(next.Rules, s.host.Rules)
@@ -106,7 +110,10 @@ func (s *Service) remember(uuid, machine string) error {
 	if uuid == "" || s.host.Machines[uuid] == machine || s.hostDamage != nil {
 		return nil
 	}
-	return s.changeHost(func(h hostRecord) { h.Machines[uuid] = machine })
+	return s.changeHost(func(h hostRecord) {
+		h.Machines[uuid] = machine
+		delete(h.Retired, uuid)
+	})
 }
 
 // rememberDaemon records that a request has named a libvirt daemon. The caller holds mu.

@@ -21,7 +21,7 @@ func (s *SessionService) ChangeMachine(ctx context.Context, r *rpc.ChangeMachine
 	if err == nil {
 		err = s.requireInventory(ctx)
 	}
-	if err == nil && r.GetRecord().GetWriter() != nil { // an older leader would not let the gateway remove the mark
+	if err == nil && (r.GetRecord().GetWriter() != nil || r.GetRecord().GetRetirement() != nil) { // an older node lacks the rules for these marks
 		err = s.levels.RequireEnabled(ctx, meta.LevelHistory)
 	}
 	if err != nil {

@@ -195,7 +195,10 @@ func (s *SessionService) DeleteGroup(ctx context.Context, r *rpc.DeleteGroupRequ
 	s.raft.Read(func(st *meta.State) {
 		g, _ = st.Group(id) // Check reports an unknown group
 		cmd.Term = g.Term
-		deleted, served, err = st.Deleted(id), !st.HasNoWriter(id) && !st.PointsOf(id).HasNoVolumes(), cmd.Check(st)
+		deleted, served, err = st.Deleted(id), !st.HasNoWriter(id) && !st.PointsOf(id).HasNoVolumes() && !st.Retired(id), cmd.Check(st)
+		if v := r.GetRecordVersion(); v != 0 && v != st.MachineRecord(id).GetVersion() {
+			err = fmt.Errorf("%w: another version of the record of group %s", rpc.ErrExists, g.Name)
+		}
 	})
 	if deleted {
 		return &rpc.DeleteGroupReply{}, nil

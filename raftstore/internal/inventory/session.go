@@ -18,6 +18,9 @@ import (
 // make a second live copy.
 func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionRequest, caller meta.Subject, now time.Time) (meta.Command, error) {
 	g, err := s.Group(open.Group)
+	if s.Retired(open.Group) && (open.Takeover || r.GetReplace()) {
+		return nil, rights.Retired(g)
+	}
 	if err != nil || s.Level() < meta.LevelInventory || g.Gateway == open.Gateway || !open.Takeover {
 		return open, nil
 	}

@@ -109,7 +109,10 @@ func (s *PointService) SetRule(ctx context.Context, r *rpc.SetRuleRequest) (*rpc
 		return nil, err
 	}
 	cmd := meta.SetRule{Group: group, Rule: meta.ToRule(r.GetRule())}
-	if cmd.Rule.Minutely == 0 {
+	isDefault := func(st *meta.State) bool { return st.Level() >= meta.LevelHistory && st.DefaultRule() == cmd.Rule }
+	if r.GetFollowDefault() && consensus.View(s.raft, isDefault) {
+		_, err = s.raft.Propose(&meta.FollowDefault{Group: group})
+	} else if cmd.Rule.Minutely == 0 {
 		_, err = s.raft.Propose(&cmd)
 	} else if err = s.levels.RequireEnabled(ctx, members.LevelLocks); err == nil {
 		_, err = s.raft.Propose(&meta.SetMinuteRule{SetRule: cmd})

@@ -93,6 +93,7 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	r := &rpc.StatusReply{
 		Cluster: cluster.UUID[:], Node: s.raft.Name(), Leader: port.NodeName(raft.Server{ID: leader}), LeaderAddress: string(addr),
 		AppliedIndex: index, MinimumDays: consensus.View(s.raft, (*meta.State).MinimumDays), Level: consensus.View(s.raft, (*meta.State).Level),
+		Defaults: consensus.View(s.raft, defaultsOf),
 	}
 	var reports []*peer.ReportReply
 	if q.GetWatch() {
@@ -218,6 +219,9 @@ func GroupContact(s *meta.State, g meta.Group, c contact.Contact) *rpc.Contact {
 	if policy, ok := c.Report.PolicyOf(g.ID.UUID); ok {
 		m.Policy, reported = members.FromPolicy(policy), reported && !policy.Retired
 	}
+	if s.Retired(g.ID) { // as if the gateway had already given the group up
+		m.Policy, reported = &rpc.GroupPolicy{Retired: true, Standby: "none"}, false
+	}
 	// Sessions only suggest a cutover, so the gateway's own report takes precedence. A group that was recovered without its
 	// owner had no cutover.
 	cutOver := said.Moved
@@ -250,10 +254,16 @@ func recordGatewayCall(book *contact.Tracker, who port.Identity, r *rpc.StatusRe
 func keptOf(s *meta.State, g meta.Group, stored uint64) *rpc.Kept {
 	k := &rpc.Kept{Oldest: s.PointsOf(g.ID).Oldest(), LockDays: g.LockDays, LockedPoints: uint32(len(s.PointsOf(g.ID).Locked())),
 		OldDefault: g.Origin == meta.RuleOutdated, Adopted: g.Origin == meta.RuleAdopted, Rule: convert.FromRetention(s.RuleOf(g.ID)),
-		MinimumDays: s.MinimumDays()}
+		MinimumDays: s.MinimumDays(), DefaultRule: s.FollowsDefault(g.ID)}
 	if r, ok := s.PointsOf(g.ID).Refusal(); ok {
 		k.Refused = &rpc.RefusedDeletion{Gateway: r.Gateway, Action: r.Action, Time: r.Time}
 	}
 	k.Growth, _ = s.PointsOf(g.ID).Growth(stored)
 	return k
+}
+
+func defaultsOf(s *meta.State) *rpc.Defaults {
+	d := s.Defaults()
+	return &rpc.Defaults{Rule: convert.FromRetention(s.DefaultRule()), RuleChosen: d.HasRule,
+		Standby: &rpc.StandbyDefault{Directory: d.StandbyDirectory, Node: d.StandbyNode}}
 }

@@ -1,0 +1,112 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+var errNoDefaults = fmt.Errorf("%w: a node is too old to support defaults", rpc.ErrTooOld)
+
+// Defaults implements admin.Retention.
+func (s *Policies) Defaults(ctx context.Context) (out api.Defaults, err error) {
+	if _, err := s.cluster.Up(); err != nil {
+		return out, err
+	}
+	st, err := s.cluster.Refresh(ctx)
+	d := st.GetDefaults()
+	if d == nil {
+		return out, cmp.Or(err, apierr.FromCluster(errNoDefaults))
+	}
+	out = api.Defaults{Retention: describe.Retention(d.GetRule()), StandbyDirectory: d.GetStandby().GetDirectory(), StandbyNode: d.GetStandby().GetNode()}
+	for _, g := range st.GetGroups() {
+		if len(g.GetVolumes()) > 0 && !g.GetKept().GetDefaultRule() && !describe.Retired(g) {
+			out.OwnRetention = append(out.OwnRetention, cmp.Or(g.GetMachine().GetName(), describe.GroupName(g)))
+		}
+	}
+	slices.Sort(out.OwnRetention)
+	return out, nil
+}
+
+// SetDefaults implements admin.Retention.
+func (s *Policies) SetDefaults(ctx context.Context, in api.DefaultsSet) (api.Defaults, error) {
+	out, err := s.Defaults(ctx)
+	if err != nil {
+		return out, err
+	}
+	if s.cluster.LocalNode == nil {
+		return out, api.Advise(fmt.Errorf("%w: a gateway cannot change the defaults", api.ErrForbidden), "run the command at a provider node")
+	}
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	client, err := raftstore.DialAs(s.cluster.LocalNode)
+	if err != nil {
+		return out, err
+	}
+	defer client.Close()
+	q := &rpc.SetDefaultsRequest{DryRun: in.DryRun}
+	if in.Retention != nil {
+		out.Retention = withLast(*in.Retention)
+		q.Rule = describe.RetentionRule(out.Retention)
+	}
+	if in.StandbyDirectory != nil {
+		if q.Standby, err = s.standbyDefault(ctx, rpc.NewProviderClient(client), *in.StandbyDirectory, in.StandbyNode); err != nil {
+			return out, api.At("standby_directory", err)
+		}
+		out.StandbyDirectory, out.StandbyNode = q.Standby.Directory, q.Standby.Node
+	}
+	r, err := rpc.NewPointsClient(client).SetDefaults(ctx, q)
+	if status.Code(err) == codes.Unimplemented {
+		err = errNoDefaults
+	}
+	if out.Drops = r.GetDrops(); err == nil && !in.DryRun {
+		s.proc.Event("info", "defaults.set", fmt.Sprintf("the default rule keeps %s; the default standby directory is %s", out.Retention.Text(),
+			cmp.Or(out.StandbyDirectory, "not set")))
+	}
+	return out, apierr.FromCluster(err)
+}
+
+// standbyDefault asks the node whether it accepts standby disks in a directory.
+func (s *Policies) standbyDefault(ctx context.Context, calls rpc.ProviderClient, directory, node string) (*rpc.StandbyDefault, error) {
+	if directory == "" {
+		return &rpc.StandbyDefault{}, nil
+	}
+	if !filepath.IsAbs(directory) {
+		return nil, fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, directory)
+	}
+	node = cmp.Or(node, s.cluster.LocalNode.Name())
+	id := ident.NewUUID()
+	r, err := calls.Disks(ctx, &rpc.DisksRequest{Inspect: &rpc.Disk{Group: id[:], Volume: id[:], Node: node, Kind: string(disk.Raw),
+		Place: filepath.Join(directory, id.String()+".raw")}})
+	switch {
+	case err != nil:
+		return nil, apierr.FromCluster(err)
+	case r.GetPlace() == nil:
+		return nil, api.Advise(fmt.Errorf("%w: node %s does not accept standby disks in %s", api.ErrInvalid, node, directory),
+			"name a directory that the node's setting allow_disks lists")
+	case r.GetPlace().GetError() != "":
+		return nil, fmt.Errorf("%w: %s", api.ErrUnavailable, r.GetPlace().GetError())
+	}
+	return &rpc.StandbyDefault{Directory: filepath.Clean(directory), Node: node}, nil
+}
+
+// withLast completes a rule that has only calendar units. The newest point is kept in any case.
+func withLast(r api.Retention) api.Retention {
+	if r != (api.Retention{}) {
+		r.Last = max(r.Last, 1)
+	}
+	return r
+}
