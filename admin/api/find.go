@@ -12,21 +12,26 @@ func (g Group) Called(name string) bool {
 	return name == g.Name || name == g.ID || name == g.FullName() || name != "" && name == g.Machine
 }
 
-// Group returns the group with the given name. It returns ErrNotFound if there is none, and ErrConflict if there are several, which
-// can happen at a provider. The name of a VM counts only if no group is called so, and a retired machine only if no other one is.
-func (s Status) Group(name string) (Group, error) {
-	var found []Group
-	for _, g := range s.Groups {
-		if g.Called(name) {
-			found = append(found, g)
+// Matching returns the groups that a name may stand for. The name of a VM counts only if no group is called so, and a retired machine
+// only if no other one matches.
+func (s Status) Matching(name string) []Group {
+	for _, retired := range []bool{false, true} {
+		for _, matches := range []func(Group, string) bool{Group.Called, Group.hasVM} {
+			found := slices.DeleteFunc(slices.Clone(s.Groups), func(g Group) bool { return !matches(g, name) || !retired && !g.FreeAt.IsZero() })
+			if len(found) > 0 {
+				return found
+			}
 		}
 	}
-	if len(found) == 0 && name != "" {
-		found = slices.DeleteFunc(slices.Clone(s.Groups), func(g Group) bool { return g.VMName != name })
-	}
-	if current := slices.DeleteFunc(slices.Clone(found), func(g Group) bool { return !g.FreeAt.IsZero() }); len(current) > 0 {
-		found = current
-	}
+	return nil
+}
+
+func (g Group) hasVM(name string) bool { return name != "" && name == g.VMName }
+
+// Group returns the group with the given name. It returns ErrNotFound if there is none, and ErrConflict if there are several, which
+// can happen at a provider.
+func (s Status) Group(name string) (Group, error) {
+	found := s.Matching(name)
 	if own := slices.DeleteFunc(slices.Clone(found), func(g Group) bool { return g.Machine != name }); len(own) == 1 && s.Role == RoleProvider {
 		found = own
 	} else if i := slices.IndexFunc(found, func(g Group) bool { return g.Gateway == nil && g.Name == name }); i >= 0 {

@@ -42,6 +42,7 @@ func MachineVolume(machine, disk string) string { return machine + "-" + disk }
 // Protection is a running machine whose disks are copied to a group of the same name.
 type Protection struct {
 	Machine string `json:"machine" doc:"also the name of its group"`
+	VMName  string `json:"vm_name,omitempty" doc:"the present name of its VM, if that differs"`
 	ProtectionSettings
 	State    string  `json:"state" enum:"waiting,first-copy,protected,comparing,failing,offline,stopped,promoted,shut-off,paused"`
 	Reason   string  `json:"reason,omitempty" doc:"why there is no newer recovery point"`

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/backup"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/ops/plans"
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -25,6 +26,9 @@ type settings struct {
 	MinimumDays uint32        `json:"minimum_days,omitempty"`
 	Hosts       []host        `json:"hosts,omitempty"`
 	Plans       []plans.Saved `json:"plans,omitempty"`
+
+	Retention        *api.Retention `json:"default_retention,omitempty"`
+	StandbyDirectory string         `json:"standby_directory,omitempty"`
 }
 
 type host struct {
@@ -102,7 +106,10 @@ func (m *Mirror) encode(st *rpc.StatusReply) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := settings{MinimumDays: st.GetMinimumDays(), Plans: saved}
+	s := settings{MinimumDays: st.GetMinimumDays(), Plans: saved, StandbyDirectory: st.GetDefaults().GetStandby().GetDirectory()}
+	if d := st.GetDefaults(); d.GetRuleChosen() {
+		s.Retention = new(describe.Retention(d.GetRule()))
+	}
 	for _, h := range st.GetHosts() {
 		if h.GetSite() != "" {
 			s.Hosts = append(s.Hosts, host{h.GetRole(), h.GetName(), h.GetSite()})
@@ -119,13 +126,13 @@ func (m *Mirror) restore(ctx context.Context, text []byte) error {
 	}
 	var s settings
 	if err := json.Unmarshal(text, &s); err != nil {
-		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("%s is damaged: %v. Set the recovery plans, the sites and the minimum retention again",
+		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("%s is damaged: %v. Set the recovery plans, the sites, the defaults and the minimum retention again",
 			m.path(backup.RestoredClusterFile), err))
 	} else if len(st.GetNodes()) == 1 {
 		if err := m.addMissing(ctx, s, st); err != nil {
 			return err
 		}
-		m.Proc.Event("info", "backup.restored", "the recovery plans, the sites and the minimum retention were taken from the backup")
+		m.Proc.Event("info", "backup.restored", "the recovery plans, the sites, the defaults and the minimum retention were taken from the backup")
 	}
 	return m.Proc.Files.Rename(m.path(backup.RestoredClusterFile), m.path(backup.ClusterFile))
 }
@@ -137,6 +144,9 @@ func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply
 			return err
 		}
 	}
+	if err := m.addDefaults(ctx, s, st.GetDefaults()); err != nil {
+		return err
+	}
 	for _, h := range s.Hosts {
 		_, err := m.Cluster.ChangeHost(ctx, h.Role, h.Name, func(r *rpc.HostRecord) error {
 			r.Site = cmp.Or(r.GetSite(), h.Site)
@@ -147,4 +157,22 @@ func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply
 		}
 	}
 	return m.Plans.Import(ctx, s.Plans)
+}
+
+// addDefaults gives the standby directory to this node, whose name may differ from that of the lost one.
+func (m *Mirror) addDefaults(ctx context.Context, s settings, have *rpc.Defaults) error {
+	if s.Retention != nil && !have.GetRuleChosen() {
+		if _, err := m.Policies.SetDefaults(ctx, api.DefaultsSet{Retention: s.Retention}); err != nil {
+			return err
+		}
+	}
+	if s.StandbyDirectory == "" || have.GetStandby().GetDirectory() != "" {
+		return nil
+	}
+	_, err := m.Policies.SetDefaults(ctx, api.DefaultsSet{StandbyDirectory: &s.StandbyDirectory})
+	if errors.Is(err, api.ErrInvalid) {
+		m.Proc.Event("warning", "defaults.set", fmt.Sprintf("the default standby directory of the backup was not set: %v", err))
+		return nil
+	}
+	return err
 }

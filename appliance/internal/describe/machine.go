@@ -3,9 +3,11 @@ package describe
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -44,12 +46,19 @@ func findVM(groups []*rpc.GroupStatus, name string) (found *rpc.GroupStatus) {
 	return found
 }
 
-// VMName returns the name of a machine's VM at its home, or "" if that is the machine's name or is not known.
+// VMName returns the name of a machine's VM at its home, or "" if that is the machine's name or is not known. It also ignores a
+// name that could be mistaken for the UUID or the full name of another group.
 func VMName(m *rpc.MachineRecord) string {
-	if name := m.GetHome().GetDomain(); name != m.GetName() {
+	name := m.GetHome().GetDomain()
+	if _, err := ident.ParseUUID(name); err != nil && name != m.GetName() && !strings.Contains(name, "/") {
 		return name
 	}
 	return ""
+}
+
+// VMNameOfGroup is like VMName, but compares with the name of the group, under which its gateway protects the machine.
+func VMNameOfGroup(g *rpc.GroupStatus) string {
+	return VMName(&rpc.MachineRecord{Name: g.GetName(), Home: g.GetMachine().GetHome()})
 }
 
 // Supersedes reports whether a is the more current of two groups of one machine.

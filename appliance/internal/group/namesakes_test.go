@@ -27,7 +27,7 @@ func (n namesakes) Status(context.Context, *rpc.StatusRequest, ...grpc.CallOptio
 func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 	want, other := ident.NewUUID(), ident.NewUUID()
 	decoy := &rpc.GroupStatus{Group: other[:], Name: want.String()}
-	s := &Set{Proc: &daemon.Process{Role: api.RoleProvider}, Cluster: &cluster.Client{Calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}
+	s := &Set{Proc: &daemon.Process{Role: api.RoleProvider}, Cluster: &cluster.Client{Records: cluster.Records{Calls: namesakes{groups: []*rpc.GroupStatus{decoy, {Group: want[:], Name: "main"}, decoy}}}}}
 	if id, _, err := s.ID(t.Context(), want.String()); err != nil || id.UUID != want {
 		t.Errorf("found %s, %v", id, err)
 	}
@@ -36,7 +36,7 @@ func TestUUIDGoesBeforeAGroupsName(t *testing.T) {
 func TestGroupsOfOneNameAreToldApart(t *testing.T) {
 	deleted, again := ident.NewUUID(), ident.NewUUID()
 	groups := []*rpc.GroupStatus{{Group: deleted[:], GatewayName: "gw", Name: "shop"}, {Group: again[:], GatewayName: "gw", Name: "shop", Volumes: []*rpc.VolumeState{{}}}}
-	s := &Set{Proc: &daemon.Process{Role: api.RoleProvider}, Cluster: &cluster.Client{Calls: namesakes{groups: groups}}}
+	s := &Set{Proc: &daemon.Process{Role: api.RoleProvider}, Cluster: &cluster.Client{Records: cluster.Records{Calls: namesakes{groups: groups}}}}
 	if _, _, err := s.ID(t.Context(), "gw/shop"); err == nil || !strings.Contains(api.ProblemOf(err).Action, again.String()+" is gw/shop, volumes: 1") {
 		t.Errorf("%v", err)
 	}

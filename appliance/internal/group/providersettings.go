@@ -65,7 +65,7 @@ func (g *Group) KeepProviderSettings(ctx context.Context) {
 }
 
 func providerSettingsOf(seen *rpc.GroupStatus, disks []*rpc.DiskStatus) (s providerSettings) {
-	if rule := seen.GetKept().GetRule(); rule != nil {
+	if rule := seen.GetKept().GetRule(); rule != nil && !seen.GetKept().GetDefaultRule() { // a node's backup has the default
 		s.Retention = new(describe.Retention(rule))
 	}
 	for _, status := range disks {

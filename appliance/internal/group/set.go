@@ -166,8 +166,11 @@ func (s *Set) ID(ctx context.Context, name string) (ident.GroupID, string, error
 			found = append(found, g)
 		}
 	}
-	if g := describe.FindMachine(st.GetGroups(), name); g != nil && len(found) != 1 {
+	if g := describe.FindMachine(st.GetGroups(), name); g != nil && (len(found) != 1 || describe.Retired(found[0]) && describe.UUID(found[0].GetGroup()) != name) {
 		found = []*rpc.GroupStatus{g}
+	}
+	if current := slices.DeleteFunc(slices.Clone(found), describe.Retired); len(current) > 0 {
+		found = current
 	}
 	if len(found) == 0 {
 		return ident.GroupID{}, "", fmt.Errorf("%w: group %q", api.ErrNotFound, name)

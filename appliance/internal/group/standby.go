@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/judge"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -64,6 +65,12 @@ func (g *Group) ChangeStandby(in api.StandbyPolicy) error {
 	return nil
 }
 
+// WantsStandbyDisk reports false if an operator has declared that v needs no standby disk.
+func (g *Group) WantsStandbyDisk(v *intercept.Volume) bool {
+	p := g.Record.Get().Standby
+	return p.Mode != api.StandbyNone && !slices.Contains(p.Exempt, v.ID().UUID)
+}
+
 // RememberStandbyDisks records which groups have a standby disk, so that they still require one after it is detached, as it is by a
 // cutover or failover.
 func (s *Set) RememberStandbyDisks() {
@@ -108,7 +115,7 @@ func (g *Group) facts(out api.Group) judge.Facts {
 	}
 	describe.NameMachine(&out, seen.GetMachine())
 	if out.Protection != nil {
-		f.Suspect = out.Protection.Suspect
+		f.Suspect, out.Protection.VMName = out.Protection.Suspect, describe.VMNameOfGroup(seen)
 	}
 	if op, ok := g.Gate.InProgress(slices.Collect(maps.Keys(machineOperations))...); ok {
 		f.Operation = judge.Operation{Name: machineOperations[op.Kind], Interrupted: op.Kind == gate.UnfinishedRestore}

@@ -146,8 +146,9 @@ func (j *judgement) checkPoints() {
 	}
 	if j.lacksProtector() {
 		j.add(finding{effect: unprotected, rule: api.RuleUnprotected, stopsPlan: true,
-			text:   "nothing copies machine " + j.out.Name + ", so a failover would lose all that it has written since its last round",
-			action: api.Step("to protect it again"+onGateway(g), protectAgainCommand(j.record, g.Name))})
+			text: "nothing copies machine " + j.out.Name + ", so a failover would lose all that it has written since its last round",
+			action: api.Steps(api.Step("to protect it again"+onGateway(g), protectAgainCommand(j.record, g.Name)),
+				api.Step("if it needs no protection any more, run on a provider node", "weir machine retire "+shell.Word(j.out.Name)))})
 	}
 	if g.LagSeconds > limit && isMachine { // a plan needs evidence of a recent round, so an unknown lag stops it too
 		j.add(finding{text: "the last round of " + j.name + " is older than its limit of " + api.Age(limit), stopsPlan: true})

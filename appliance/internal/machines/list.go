@@ -45,17 +45,33 @@ func (s *Service) MachineStatus(name string) (api.MachineStatus, error) {
 	if err != nil {
 		return api.MachineStatus{}, err
 	}
+	for _, retired := range []bool{false, true} {
+		items := slices.DeleteFunc(slices.Clone(list.Items), func(m api.MachineStatus) bool { return m.FreeAt.IsZero() == retired })
+		switch found := s.matching(items, name); len(found) {
+		case 0:
+		case 1:
+			return found[0], nil
+		default:
+			return api.MachineStatus{}, api.Advise(fmt.Errorf("%w: %d machines are called %q", api.ErrConflict, len(found), name),
+				"give the ID of one, such as %s for %s or %s for %s", found[0].GroupID, found[0].Group, found[1].GroupID, found[1].Group)
+		}
+	}
+	return api.MachineStatus{}, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, name), "%s", api.Step("to list the machines", "weir machine list"))
+}
+
+// matching returns the machines that have a name, or else whose group or VM has it. It modifies items.
+func (s *Service) matching(items []api.MachineStatus, name string) []api.MachineStatus {
 	for _, matches := range []func(api.MachineStatus) bool{
 		func(m api.MachineStatus) bool { return m.Name == name },
 		func(m api.MachineStatus) bool {
 			return m.GroupID == name || m.Group == name || m.Group == s.proc.CertName+"/"+name
 		},
 	} {
-		if i := slices.IndexFunc(list.Items, matches); i >= 0 {
-			return list.Items[i], nil
+		if i := slices.IndexFunc(items, matches); i >= 0 {
+			return items[i : i+1]
 		}
 	}
-	return api.MachineStatus{}, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, name), "%s", api.Step("to list the machines", "weir machine list"))
+	return slices.DeleteFunc(items, func(m api.MachineStatus) bool { return name == "" || m.VMName != name })
 }
 
 // currentMachines selects the current group of each machine.
@@ -65,7 +81,9 @@ func currentMachines(all []judge.Facts) []judge.Facts {
 		g, m := f.Cluster, f.Cluster.GetMachine()
 		isMachine := m.GetKind() != "" || m != nil && describe.FailedOver(g) || len(describe.OtherCopies(m)) > 0
 		visible := len(g.GetVolumes()) > 0 || g.GetHeadTime() == 0 && g.GetKept() != nil && describe.HasProtector(g)
-		if other := byName[m.GetName()].Cluster; isMachine && visible && (other == nil || describe.Supersedes(g, other)) {
+		if describe.Retired(g) && g.GetKept() != nil { // a new machine may have its name
+			byName[f.Group.ID] = f
+		} else if other := byName[m.GetName()].Cluster; isMachine && visible && (other == nil || describe.Supersedes(g, other)) {
 			byName[m.GetName()] = f
 		}
 	}

@@ -114,10 +114,11 @@ func (s *Membership) PurgeGroup(ctx context.Context, name string, dryRun bool) (
 	return out, nil
 }
 
-// leftToNode reports whether a gateway has deleted a group that it cannot purge itself because of the minimum retention.
+// leftToNode reports whether a gateway has deleted a group that it cannot purge itself because of the minimum retention, or the
+// group's machine is retired.
 func leftToNode(g *rpc.GroupStatus) bool {
 	policy := g.GetContact().GetPolicy()
-	return g.GetKept().GetMinimumDays() > 0 && policy.GetRetired() && policy.GetStandby() == api.StandbyNone
+	return describe.Retired(g) || g.GetKept().GetMinimumDays() > 0 && policy.GetRetired() && policy.GetStandby() == api.StandbyNone
 }
 
 // purgeable finds the single group with the given name that no gateway is using.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -88,6 +89,9 @@ func (s *Policies) standbyDefault(ctx context.Context, calls rpc.ProviderClient,
 		return nil, fmt.Errorf("%w: %q is not an absolute path", api.ErrInvalid, directory)
 	}
 	node = cmp.Or(node, s.cluster.LocalNode.Name())
+	if info, err := os.Stat(directory); node == s.cluster.LocalNode.Name() && (err != nil || !info.IsDir()) {
+		return nil, api.Advise(fmt.Errorf("%w: node %s has no directory %s", api.ErrInvalid, node, directory), "create it, and let the daemon's user write to it")
+	}
 	id := ident.NewUUID()
 	r, err := calls.Disks(ctx, &rpc.DisksRequest{Inspect: &rpc.Disk{Group: id[:], Volume: id[:], Node: node, Kind: string(disk.Raw),
 		Place: filepath.Join(directory, id.String()+".raw")}})
@@ -96,7 +100,7 @@ func (s *Policies) standbyDefault(ctx context.Context, calls rpc.ProviderClient,
 		return nil, apierr.FromCluster(err)
 	case r.GetPlace() == nil:
 		return nil, api.Advise(fmt.Errorf("%w: node %s does not accept standby disks in %s", api.ErrInvalid, node, directory),
-			"name a directory that the node's setting allow_disks lists")
+			"name a directory that the node's setting disk_places lists")
 	case r.GetPlace().GetError() != "":
 		return nil, fmt.Errorf("%w: %s", api.ErrUnavailable, r.GetPlace().GetError())
 	}

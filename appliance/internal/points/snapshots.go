@@ -301,6 +301,9 @@ func (s *Catalog) PointOutline(ctx context.Context, group string) (out api.Point
 
 // NameSnapshot implements admin.PointNames.
 func (s *Catalog) NameSnapshot(ctx context.Context, groupName, point string, in api.SnapshotName) (api.Snapshot, error) {
+	if !s.proc.HasGateway() {
+		return s.nameAtNode(ctx, groupName, point, in)
+	}
 	g, err := s.groups.Find(groupName)
 	if err != nil {
 		return api.Snapshot{}, err

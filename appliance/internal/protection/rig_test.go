@@ -62,6 +62,7 @@ func (s *fakeSystem) StandbyDisks() ([]api.Disk, bool)          { return nil, tr
 func (s *fakeSystem) BeginChange() func()                       { return func() {} }
 func (s *fakeSystem) CheckNameFree(string, *group.Home) error   { return s.result("CheckNameFree") }
 
+func (s *fakeSystem) WantsStandbyDisk(*intercept.Volume) bool     { return true }
 func (s *fakeSystem) ReplicationOff() bool                        { return false }
 func (s *fakeSystem) Predecessors(*intercept.Volume) []ident.UUID { return nil }
 

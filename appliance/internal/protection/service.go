@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
@@ -87,7 +88,10 @@ func describeEntry(entry *group.Entry) (api.Protection, bool) {
 	g, closed := entry.Serving()
 	if closed == nil {
 		if m := of(g); m.stored.Load() != nil {
-			return m.describe(), true
+			out := m.describe()
+			seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+			out.VMName = describe.VMNameOfGroup(seen)
+			return out, true
 		}
 		return api.Protection{}, false
 	}
@@ -199,7 +203,7 @@ func checkStart(name string, in api.ProtectionStart) error {
 func (s *Service) SetProtectionStandby(name string, in api.ProtectionStandby) (api.Protection, error) {
 	m, err := s.find(name)
 	if err == nil {
-		err = m.setStandby(in)
+		err = m.setStandby(api.ProtectionStandby{Directory: in.Directory, Node: in.Node})
 	}
 	if err != nil {
 		return api.Protection{}, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"time"
 
@@ -37,6 +38,27 @@ func (m *machine) setStandby(in api.ProtectionStandby) error {
 	return m.change(func(r *record) { r.Standby, r.HadStandby = &in, nil })
 }
 
+// FollowDefaultStandby gives a machine the cluster's default directory, or none if in is nil, unless the machine has its own.
+func (s *Service) FollowDefaultStandby(name string, in *api.ProtectionStandby) error {
+	m, err := s.find(name)
+	if err != nil {
+		return err
+	}
+	due := func() bool {
+		r := m.stored.Load()
+		return m.ended(r) == "" && (r.Standby == nil || r.Standby.Default) && !reflect.DeepEqual(r.Standby, in)
+	}
+	if !due() {
+		return nil
+	}
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	if !due() {
+		return nil
+	}
+	return m.change(func(r *record) { r.Standby, r.HadStandby = in, nil })
+}
+
 // checkStandby refuses a directory in which the file of a present volume may be the disk of a machine. addStandbyDisks checks again,
 // and reports all other obstacles.
 func (m *machine) checkStandby(in api.ProtectionStandby) error {
@@ -55,9 +77,9 @@ func (m *machine) checkStandby(in api.ProtectionStandby) error {
 func (m *machine) standbyPath(s api.ProtectionStandby, v *intercept.Volume) string {
 	had := m.stored.Load().HadStandby
 	if slices.ContainsFunc(m.sys.Predecessors(v), func(id ident.UUID) bool { return slices.Contains(had, id) }) {
-		return filepath.Join(s.Directory, v.Name()+disk.ReplacementSuffix(v.ID()))
+		return filepath.Join(s.Directory, s.Prefix+v.Name()+disk.ReplacementSuffix(v.ID()))
 	}
-	return filepath.Join(s.Directory, v.Name()+".raw")
+	return filepath.Join(s.Directory, s.Prefix+v.Name()+".raw")
 }
 
 // addStandbyDisks gives each volume a standby disk once, so that a disk that an operator or a failover has detached stays detached.
@@ -102,6 +124,9 @@ func (m *machine) addMissingDisks() error {
 	for _, v := range m.path.Volumes() {
 		r := m.stored.Load()
 		if r.Standby == nil || slices.Contains(r.HadStandby, v.ID().UUID) || m.ended(r) != "" || m.sys.HasDiverged() || m.sys.ReplicationOff() {
+			continue
+		}
+		if r.Standby.Default && !m.sys.WantsStandbyDisk(v) {
 			continue
 		}
 		d := config.Disk{Volume: v.Name(), Kind: "raw", Place: m.standbyPath(*r.Standby, v), Node: r.Standby.Node}

@@ -77,6 +77,7 @@ type provider interface {
 	CommittedVolume(ctx context.Context, v *intercept.Volume) (*blocksync.Source, error)
 	// StandbyDisks returns the latest known state of the group's standby disks, without a network call.
 	StandbyDisks() (disks []api.Disk, known bool)
+	WantsStandbyDisk(v *intercept.Volume) bool
 	// CheckStandbyPlace returns group.ErrDiskRefused if v needs a standby disk, and the file is known to be in use.
 	CheckStandbyPlace(ctx context.Context, v *intercept.Volume, path, node string) error
 	// AddStandbyDisk adds d, unless v already has a standby disk. It returns group.ErrDiskRefused for a file that is in use.

@@ -62,6 +62,9 @@ func (s *DiskManager) Disks(ctx context.Context) ([]api.Disk, error) {
 
 // AddDisk implements admin.Disks.
 func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, error) {
+	if !s.proc.HasGateway() {
+		return s.addAtNode(ctx, in)
+	}
 	g, v, err := s.groups.Volume(in.Volume)
 	if err != nil {
 		return api.Disk{}, err
@@ -93,16 +96,20 @@ func (s *DiskManager) AddDisk(ctx context.Context, in api.DiskAdd) (api.Disk, er
 		return api.Disk{}, err
 	}
 	g.Event("info", "disk.added", fmt.Sprintf("standby disk %s %s was added for volume %s", d.Kind, d.Place, d.Volume))
+	return s.find(ctx, added)
+}
+
+func (s *DiskManager) find(ctx context.Context, id string) (api.Disk, error) {
 	disks, err := s.Disks(ctx)
 	if err != nil {
 		return api.Disk{}, err
 	}
 	for _, have := range disks {
-		if have.ID == added {
+		if have.ID == id {
 			return have, nil
 		}
 	}
-	return api.Disk{}, fmt.Errorf("%w: disk %s", api.ErrNotFound, added)
+	return api.Disk{}, fmt.Errorf("%w: disk %s", api.ErrNotFound, id)
 }
 
 // VerifyDisk implements admin.Disks.

@@ -165,6 +165,9 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 
 // checkAdoptable refuses a group that this gateway cannot have under its name.
 func (s *Service) checkAdoptable(g *rpc.GroupStatus) error {
+	if err := describe.CheckNotRetired(g); err != nil {
+		return err
+	}
 	if g.GetHead() == nil || !validName(g.GetName(), "vda") || !bool(s.proc.Config.Replication) {
 		return fmt.Errorf("%w: the machine cannot be adopted, because it has no recovery point or replication is off", api.ErrConflict)
 	}

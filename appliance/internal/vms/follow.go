@@ -100,6 +100,7 @@ func (s *Service) compare(ctx context.Context) map[ident.GroupID]sighting {
 		}
 	}
 	first, machines := s.problems == nil, s.knownMachines()
+	s.applyDefaults()
 	p.listVMs(ctx, machines)
 	p.keepSiteGuards(ctx, machines)
 	changes := map[ident.GroupID]sighting{}
@@ -168,7 +169,7 @@ func (p *pass) unchanged(g *rpc.GroupStatus) sighting {
 func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	m := g.GetMachine()
 	switch entry := p.entryOf(g); {
-	case m.GetKind() != api.SourceVM && m.GetKind() != api.SourceServer:
+	case m.GetKind() != api.SourceVM && m.GetKind() != api.SourceServer, describe.Retired(g):
 		return sighting{}
 	case p.held(g) != nil:
 		p.clearObsoleteMark(ctx, g)

@@ -27,8 +27,9 @@ type coverage struct {
 	reason  string // why it is not copied
 	exempt  bool   // a request for all VMs must leave it alone
 	lost    bool   // its machine expects rounds, but has no protector
-	stopped bool   // an operator has stopped its protection
-	away    bool   // its machine has left this host, so the VM is outdated
+	retired bool
+	stopped bool // an operator has stopped its protection
+	away    bool // its machine has left this host, so the VM is outdated
 }
 
 // coverageOf looks a VM up by its UUID, because a rebuilt VM has the name of an earlier one. The caller holds mu.
@@ -36,6 +37,9 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 	c := coverage{machine: s.machineOf(vm.Config{UUID: d.UUID})}
 	running := c.machine != ""
 	if !running {
+		if s.isRetired(d.UUID) {
+			return coverage{reason: "its machine was retired", exempt: true, retired: true}
+		}
 		c.machine = s.host.Machines[d.UUID]
 	}
 	for machine, identity := range identities { // release 0.3.0 has no host record
@@ -193,6 +197,8 @@ func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain
 		c := s.coverageOf(d, identities)
 		if c.machine != "" {
 			_ = s.remember(d.UUID, c.machine) // the next scan tries again
+		} else if c.retired {
+			_ = s.rememberRetired(d.UUID)
 		}
 		if rule.All && c.machine == "" && !c.exempt {
 			if s.knownMachines() == nil {

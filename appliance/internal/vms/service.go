@@ -23,6 +23,7 @@ type Protections interface {
 	EndedBeforeRestore(home *group.Home) bool
 	InheritSuspect(ctx context.Context, machine string) error
 	InheritStandby(machine string, in api.ProtectionStandby) error
+	FollowDefaultStandby(machine string, in *api.ProtectionStandby) error
 	Identities() map[string]string
 	SetProtectionStandby(machine string, in api.ProtectionStandby) (api.Protection, error)
 	Protection(machine string) (api.Protection, error)

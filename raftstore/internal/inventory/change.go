@@ -90,7 +90,7 @@ func chooseName(s *meta.State, g meta.Group) string {
 	taken := map[string]bool{"": true, "main": true}
 	for _, other := range s.Groups() {
 		m := s.MachineRecord(other.ID)
-		if replaced := other.GatewayName == g.GatewayName && other.Name == g.Name && m.GetLive() == nil; !replaced && m.GetRetirement() == nil {
+		if replaced := other.GatewayName == g.GatewayName && other.Name == g.Name && m.GetLive() == nil; !replaced {
 			taken[m.GetName()] = true
 		}
 	}

@@ -2,7 +2,7 @@
 //
 // # Invariants
 //
-//   - A machine's name never changes. Two groups share a name only if a gateway has replaced one by the other, or one is retired.
+//   - A machine's name never changes. Two groups share a name only if a gateway has replaced one by the other.
 //   - A failover or a cutover gets its live place in the same Raft command as its fence.
 //   - A live place that is replaced or ended becomes a former place, so that its node reports a machine that still runs there.
 //   - Nobody takes over or fails over a retired machine, because its standby disks are being deleted.

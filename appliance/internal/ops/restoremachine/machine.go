@@ -109,6 +109,8 @@ func (m *machine) refresh(ctx context.Context) error {
 func (m machine) checkHere() error {
 	g, record, self := m.group, m.seen.GetMachine(), m.proc.CertName
 	switch {
+	case describe.Retired(m.seen):
+		return describe.CheckNotRetired(m.seen)
 	case g == nil: // FindAbandoned has checked the place
 	case g.CutoverRunning():
 		return gate.Op{Kind: gate.Cutover}.Refusal(g.Name)

@@ -125,8 +125,8 @@ func (s *Service) RetireMachine(ctx context.Context, name string, in api.Machine
 		if _, err := m.ChangeMachine(ctx, m.id, mark); err != nil {
 			return err
 		}
-		s.Proc.EventsOf(m.GetName())("info", "machine.retired", fmt.Sprintf("machine %s was retired; its recovery points are deleted on %s",
-			out.Machine, out.FreeAt.Local().Format(time.DateOnly)))
+		s.Proc.EventsOf(m.GetName())("info", "machine.retired", fmt.Sprintf("machine %s was retired; its recovery points are kept until %s",
+			out.Machine, api.TimeText(out.FreeAt)))
 		return m.noteAtHosts(ctx, true)
 	})
 	return out, err
@@ -136,7 +136,8 @@ func (s *Service) RetireMachine(ctx context.Context, name string, in api.Machine
 func (s *Service) CancelRetirement(ctx context.Context, name string) error {
 	return s.request(ctx, name, func(ctx context.Context, m machine) error {
 		if !describe.Retired(m.GroupStatus) {
-			return api.Advise(fmt.Errorf("%w: machine %s is not retired", api.ErrConflict, name), "%s", api.Step("to list the machines", "weir machine list"))
+			return api.Advise(fmt.Errorf("%w: machine %s is not retired", api.ErrConflict, name), "%s",
+				api.Step("if a retired machine has the same name, give its group_id from", "weir machine list --json"))
 		}
 		if err := m.noteAtHosts(ctx, false); err != nil {
 			return err

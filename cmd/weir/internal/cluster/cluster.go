@@ -28,7 +28,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Manage the provider cluster"}
 	c.AddCommand(clusterInit(), clusterToken(), clusterJoin(), clusterTransfer(), clusterReplace(), clusterPlacement(), clusterAutopilot(), bucketCommand(&cli.Remote{}),
 		cli.WithRemoteFlags(r, cli.FromCall(r, calls.GetCluster, nil, showCluster, &cobra.Command{Use: "status", Short: "Show the cluster and its nodes"})),
-		clusterRemove(r), clusterRevoke(), clusterCertificates(), clusterSite(), clusterRetention(),
+		clusterRemove(r), clusterRevoke(), clusterCertificates(), clusterSite(), clusterRetention(), clusterDefaults(),
 	)
 	return c
 }

@@ -2,7 +2,6 @@ package groups
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -72,7 +71,7 @@ func fetchGroups(c *cobra.Command, d *client.Client, args []string) ([]api.Group
 	if err != nil || name == "" {
 		return st.Groups, err
 	}
-	l := slices.DeleteFunc(st.Groups, func(g api.Group) bool { return !g.Called(name) })
+	l := st.Matching(name)
 	if len(l) == 0 {
 		err = api.Advise(fmt.Errorf("%w: group %q", api.ErrNotFound, name), "to see the groups, run: weir group list")
 	}

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -15,6 +16,33 @@ func machineGroup(st api.Status, name string) (api.Group, bool) {
 	g, err := st.Group(name)
 	isVolume := slices.ContainsFunc(st.Volumes, func(v api.Volume) bool { return v.Name == name })
 	return g, err == nil && !isVolume && (g.RoundSeconds > 0 || g.Protection != nil) && len(g.Volumes) > 0
+}
+
+// Machine returns the name under which a gateway protects a machine, which may be given by the name of its VM. It returns any other
+// name unchanged.
+func Machine(ctx context.Context, d *client.Client, name string) string {
+	st, _ := d.Status(ctx) // the caller's next request reports a failure
+	return protectedName(st, name)
+}
+
+func protectedName(st api.Status, name string) string {
+	if g, err := st.Group(name); err == nil {
+		return g.Name
+	}
+	return name
+}
+
+// MachineToChange is like Machine, but refuses the name of a machine whose VM has passed that name to another VM.
+func MachineToChange(ctx context.Context, d *client.Client, name string) (string, error) {
+	st, _ := d.Status(ctx) // as in Machine
+	g, _ := st.Group(name)
+	for _, other := range st.Groups {
+		if g.VMName != "" && g.VMName != name && other.VMName == name && other.FreeAt.IsZero() {
+			return "", api.Advise(fmt.Errorf("%w: %q is ambiguous, because VMs were renamed", api.ErrConflict, name),
+				"write %s for the VM that is called %s today, or %s for the VM that is called %s today", other.ID, name, g.ID, g.VMName)
+		}
+	}
+	return protectedName(st, name), nil
 }
 
 // BootDisk replaces the machine in MACHINE or MACHINE@POINT by its boot disk, as GROUP/VOLUME. It also returns the machine's other

@@ -95,6 +95,9 @@ func GroupOfVolume(ctx context.Context, d *client.Client, volume, point string) 
 			found = append(found, g)
 		}
 	}
+	if current := slices.DeleteFunc(slices.Clone(found), func(g api.Group) bool { return !g.FreeAt.IsZero() }); len(current) > 0 {
+		found = current
+	}
 	if len(found) == 0 {
 		if found, err = formerGroups(ctx, d, st, scope, name, point); err != nil {
 			return "", err

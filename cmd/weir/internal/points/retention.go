@@ -7,7 +7,6 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
@@ -17,7 +16,6 @@ import (
 // retentionCommand is weir snapshot retention.
 func retentionCommand(r *cli.Remote) *cobra.Command {
 	var in api.RetentionSet
-	var week bool
 	c := &cobra.Command{
 		Use: "retention [VOLUME]", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.MaximumNArgs(1),
 		Long: "Without a --keep flag, the command shows the rule. With one, it replaces the whole rule, and the other counts become 0.\n" +
@@ -31,16 +29,10 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 				return api.RetentionPlan{}, err
 			}
 			lookup.WarnOfLockedNamesakes(c, d, append(args, group)[0], group)
-			set := false
-			for _, name := range []string{"last", "minutely", "hourly", "daily", "weekly", "monthly", "yearly"} {
-				set = set || c.Flags().Changed("keep-"+name)
-			}
-			switch {
-			case week && set:
+			switch set := cli.HasKeepFlag(c); {
+			case in.Default && set:
 				return api.RetentionPlan{}, fmt.Errorf("%w: give --default or --keep flags, not both", exit.ErrUsage)
-			case week:
-				in.Retention = appliance.DefaultRetention()
-			case !set:
+			case !set && !in.Default:
 				return d.Retention(c.Context(), group)
 			}
 			return d.SetRetention(c.Context(), group, in)
@@ -48,15 +40,8 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 	}
 	f := c.Flags()
 	f.String("group", "", cli.GroupHelp)
-	k := &in.Retention
-	f.Uint32Var(&k.Last, "keep-last", 0, "keep the newest `N` recovery points")
-	f.Uint32Var(&k.Minutely, "keep-minutely", 0, "keep one recovery point for each of the last `N` minutes that have any")
-	f.Uint32Var(&k.Hourly, "keep-hourly", 0, "keep one recovery point for each of the last `N` hours that have any")
-	f.Uint32Var(&k.Daily, "keep-daily", 0, "keep one recovery point for each of the last `N` days that have any")
-	f.Uint32Var(&k.Weekly, "keep-weekly", 0, "keep one recovery point for each of the last `N` weeks that have any")
-	f.Uint32Var(&k.Monthly, "keep-monthly", 0, "keep one recovery point for each of the last `N` months that have any")
-	f.Uint32Var(&k.Yearly, "keep-yearly", 0, "keep one recovery point for each of the last `N` years that have any")
-	f.BoolVar(&week, "default", false, "set the default rule, which reaches back a week")
+	cli.AddKeepFlags(c, &in.Retention)
+	f.BoolVar(&in.Default, "default", false, "follow the rule of weir cluster defaults")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only show which recovery points the rule would delete")
 	return c
 }

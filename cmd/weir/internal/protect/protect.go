@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 	"github.com/weirstor/weir/target/shell"
@@ -49,8 +50,20 @@ func showCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{Use: "show NAME", Short: "Show a machine's state, its disks, and why it has no newer recovery point", Args: cobra.ExactArgs(1),
 		Example: "  weir protect show web --watch", ValidArgsFunction: cli.Complete(cli.ProtectedNames),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
-			return client.Do(c.Context(), d, calls.GetProtection, calls.OfMachine{Machine: args[0]})
+			return client.Do(c.Context(), d, calls.GetProtection, calls.OfMachine{Machine: lookup.Machine(c.Context(), d, args[0])})
 		}, render.Protection)}
+}
+
+// change returns the body of a command that changes the protection of the machine in its first argument.
+func change(r *cli.Remote, call func(*cobra.Command, *client.Client, calls.OfMachine) (api.Protection, error),
+	show func(*output.Printer, api.Protection)) func(*cobra.Command, []string) error {
+	return cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
+		name, err := lookup.MachineToChange(c.Context(), d, args[0])
+		if err != nil {
+			return api.Protection{}, err
+		}
+		return call(c, d, calls.OfMachine{Machine: name})
+	}, show)
 }
 
 func standbyCommand(r *cli.Remote) *cobra.Command {
@@ -59,9 +72,9 @@ func standbyCommand(r *cli.Remote) *cobra.Command {
 		Long: "Each standby disk is the raw file DIR/VOLUME.raw at the provider node. Disks that the machine gets later get one too.\n" +
 			"A volume that already has a standby disk keeps it.",
 		Example: "  weir protect standby web /srv/standby", ValidArgsFunction: cli.Complete(cli.ProtectedNames, cli.FileNames),
-		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
+		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
 			return client.Do(c.Context(), d, calls.SetProtectionStandby,
-				calls.SetProtectionStandbyIn{OfMachine: calls.OfMachine{Machine: args[0]}, Body: api.ProtectionStandby{Directory: args[1], Node: node}})
+				calls.SetProtectionStandbyIn{OfMachine: machine, Body: api.ProtectionStandby{Directory: c.Flags().Arg(1), Node: node}})
 		}, func(p *output.Printer, m api.Protection) {
 			render.Advice(p, "", api.Step("The standby disks of machine "+m.Machine+" are being added. To check the result", "weir protect show "+shell.Word(m.Machine)))
 		})}
@@ -75,12 +88,12 @@ func pauseCommand(r *cli.Remote) *cobra.Command {
 		Long: "The command returns once the protector has released the machine, which keeps running. There is no new recovery point\n" +
 			"during the pause. The rounds then resume by themselves.",
 		Example: "  weir protect pause web --for 1h", ValidArgsFunction: cli.Complete(cli.ProtectedNames),
-		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
+		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
 			if length <= 0 {
 				return api.Protection{}, fmt.Errorf("%w: --for must be longer than 0", exit.ErrUsage)
 			}
 			return client.Do(c.Context(), d, calls.PauseProtection,
-				calls.PauseProtectionIn{OfMachine: calls.OfMachine{Machine: args[0]}, Body: api.ProtectionPause{Seconds: length.Seconds()}})
+				calls.PauseProtectionIn{OfMachine: machine, Body: api.ProtectionPause{Seconds: length.Seconds()}})
 		}, func(p *output.Printer, m api.Protection) {
 			if m.PausedUntil.IsZero() {
 				p.Line("The pause of machine %s has already ended.", m.Machine)
@@ -96,17 +109,18 @@ func pauseCommand(r *cli.Remote) *cobra.Command {
 func resumeCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{Use: "resume NAME", Short: "End the pause of a machine's rounds", Args: cobra.ExactArgs(1),
 		Example: "  weir protect resume web", ValidArgsFunction: cli.Complete(cli.ProtectedNames),
-		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
-			return client.Do(c.Context(), d, calls.PauseProtection, calls.PauseProtectionIn{OfMachine: calls.OfMachine{Machine: args[0]}})
+		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
+			return client.Do(c.Context(), d, calls.PauseProtection, calls.PauseProtectionIn{OfMachine: machine})
 		}, func(p *output.Printer, m api.Protection) { p.Line("The rounds of machine %s resume.", m.Machine) })}
 }
 
 func stopCommand(r *cli.Remote) *cobra.Command {
 	return &cobra.Command{Use: "stop NAME", Short: "Stop protecting a machine; its recovery points are kept", Args: cobra.ExactArgs(1),
-		Long:    "The machine keeps running, and its protector removes everything that it has put on the source.",
+		Long: "The machine keeps running, and its protector removes everything that it has put on the source.\n" +
+			"To remove a machine for good, use weir machine retire instead.",
 		Example: "  weir protect stop web", ValidArgsFunction: cli.Complete(cli.ProtectedNames),
-		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Protection, error) {
-			return client.Do(c.Context(), d, calls.StopProtection, calls.OfMachine{Machine: args[0]})
+		RunE: change(r, func(c *cobra.Command, d *client.Client, machine calls.OfMachine) (api.Protection, error) {
+			return client.Do(c.Context(), d, calls.StopProtection, machine)
 		}, func(p *output.Printer, m api.Protection) {
 			p.Line("Machine %s is no longer protected. Its recovery points and standby disks are kept.", m.Machine)
 			if m.Leftovers {

@@ -18,9 +18,10 @@ import (
 
 // MachineCommand returns weir machine.
 func MachineCommand() *cobra.Command {
-	c := &cobra.Command{Use: "machine", Short: "Show where each machine runs, and what its recovery would lose",
+	c := &cobra.Command{Use: "machine", Short: "Show where each machine runs and what its recovery would lose, or retire one",
 		Long: "A node knows the machines of all hosts. A gateway knows those that it protects or has protected.\n" +
-			"A machine keeps its name when it moves, and other commands accept that name in place of a group or a volume.",
+			"A machine keeps its name when it moves, and other commands accept that name in place of a group or a volume.\n" +
+			"They also accept the present name of a renamed VM.",
 		Example: "  weir machine list\n  weir machine show web"}
 	list, show := &cli.Remote{}, &cli.Remote{}
 	c.AddCommand(
@@ -33,7 +34,8 @@ func MachineCommand() *cobra.Command {
 			Example: "  weir machine show web", ValidArgsFunction: cli.Complete(cli.RecordedMachines),
 			RunE: cli.Call(show, func(c *cobra.Command, d *client.Client, args []string) (api.MachineStatus, error) {
 				return client.Do(c.Context(), d, calls.GetMachineStatus, calls.OfMachine{Machine: args[0]})
-			}, showMachineStatus)}))
+			}, showMachineStatus)}),
+		retireCommand())
 	return c
 }
 
@@ -46,12 +48,14 @@ func showMachineList(p *output.Printer, list api.MachineList) {
 	}
 	for _, m := range list.Items {
 		loss := "unknown"
-		if l := m.Recovery.Loss; l.Known && l.AsOf.IsZero() {
+		if l := m.Recovery.Loss; !m.FreeAt.IsZero() {
+			loss = "-"
+		} else if l.Known && l.AsOf.IsZero() {
 			loss = api.Age(math.Ceil(l.Seconds))
 		} else if !m.LastRound.IsZero() && !m.Away {
 			loss = "all since " + output.Time(m.LastRound)
 		}
-		p.Row(m.Name, m.State, m.Live.Where(), loss, output.Time(m.Compared), output.OrDash(m.LastDrill), output.OrDash(m.Operation))
+		p.Row(m.Title(), m.State, m.Live.Where(), loss, output.Time(m.Compared), output.OrDash(m.LastDrill), output.OrDash(m.Operation))
 	}
 	advised := map[string]bool{} // the machines of a plan share their command
 	for _, m := range list.Items {
@@ -84,7 +88,7 @@ func showNextCommand(p *output.Printer, m api.MachineStatus) {
 }
 
 func showMachineStatus(p *output.Printer, m api.MachineStatus) {
-	p.Row("machine", m.Name)
+	p.Row("machine", m.Title())
 	p.Row("state", m.State)
 	if m.Reason != "" {
 		p.Line("reason\t%s", m.Reason)

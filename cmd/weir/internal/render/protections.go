@@ -14,7 +14,7 @@ const LeftoversText = "The protector has not yet confirmed that the source is cl
 func Protections(p *output.Printer, list []api.Protection) {
 	p.Row("MACHINE", "KIND", "STATE", "NEWEST POINT", "STANDBY")
 	for _, m := range list {
-		p.Row(m.Machine, m.Kind, m.StateText(), m.PointText(), m.StandbyState)
+		p.Row(api.MachineTitle(m.Machine, m.VMName), m.Kind, m.StateText(), m.PointText(), m.StandbyState)
 	}
 	for _, m := range list {
 		for _, problem := range m.Problems() {
@@ -25,7 +25,7 @@ func Protections(p *output.Printer, list []api.Protection) {
 
 // Protection prints the details of a protected machine.
 func Protection(p *output.Printer, m api.Protection) {
-	p.Row("machine", m.Machine)
+	p.Row("machine", api.MachineTitle(m.Machine, m.VMName))
 	p.Row("state", m.StateText())
 	if m.Reason != "" {
 		p.Line("reason\t%s", m.Reason)

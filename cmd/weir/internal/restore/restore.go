@@ -72,6 +72,9 @@ func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out ap
 	if in := r.request; len(r.disks) > 0 && (in.Start || in.Only != "" || in.Libvirt != "") {
 		return out, fmt.Errorf("%w: --start, --only and --libvirt apply only to VMs, and cannot be combined with --disk", exit.ErrUsage)
 	}
+	if _, err := lookup.MachineToChange(c.Context(), d, args[0]); err != nil {
+		return out, err
+	}
 	point, err := findPoint(c.Context(), d, args[0], r.at)
 	if err != nil {
 		return out, err

@@ -74,13 +74,14 @@ func volumesToWaitFor(c *cobra.Command, d *client.Client) (volumes []string, err
 	}
 	if err == nil && name != "" {
 		_, err = st.Group(name)
+		st.Groups = st.Matching(name)
 	}
 	if err != nil {
 		return nil, err
 	}
 	for _, g := range st.Groups {
 		switch {
-		case name != "" && !g.Called(name), name == "" && g.Moved:
+		case name == "" && g.Moved:
 		case g.Health.State == api.HealthStarting, g.Health.State == api.HealthFailed:
 			err = partial.Join(err, fmt.Errorf("%w: group %s: %s", api.ErrUnavailable, g.Name, g.Health.Reason))
 		default:
