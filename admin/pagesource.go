@@ -57,6 +57,10 @@ func (p pageSource) Alerts() api.Alerts {
 	return p.backend.Alerter.Alerts()
 }
 
+func (p pageSource) SiteReport() (api.SiteReport, error) {
+	return p.backend.Alerter.SiteReport()
+}
+
 func (p pageSource) Access(ctx context.Context, volume string) (api.Access, error) {
 	return p.backend.Access.Access(ctx, volume)
 }

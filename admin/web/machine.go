@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,9 +20,26 @@ type machineDetail struct {
 	Own     api.Group   // its group at this daemon; zero if there is none
 	Gateway gatewayLink // the gateway that has its group
 	Viewer  Viewer
+	Disks   []machineDisk
 
-	Point   *api.Snapshot // the selected recovery point
+	Point   *api.Snapshot // the selected recovery point; nil stands for the newest one
 	Problem *api.Problem  // why that point cannot be shown
+}
+
+// Size returns the size of all disks.
+func (m machineDetail) Size() (bytes int64) {
+	for _, d := range m.Disks {
+		bytes += d.Size
+	}
+	return bytes
+}
+
+// HasPoints reports whether the first copy is complete.
+func (m machineDetail) HasPoints() bool {
+	if m.CopiedHere() {
+		return m.Own.Protection.Point != nil
+	}
+	return m.Recovery.State != api.RecoveryFirstSync
 }
 
 // CopiedHere reports whether this daemon receives the machine's rounds.
@@ -49,7 +67,20 @@ func (v *visit) machine() (machineDetail, error) {
 	m := list.Items[i]
 	gateway, _, _ := strings.Cut(m.Group, "/")
 	own, _ := v.status.Group(m.GroupID) // a gateway also lists machines that have left it
-	return machineDetail{machineRow: v.machineRow(m), Own: own, Gateway: v.gatewayLink(list, gateway), Viewer: v.viewer}, nil
+	return machineDetail{machineRow: v.machineRow(m), Own: own, Gateway: v.gatewayLink(list, gateway), Viewer: v.viewer,
+		Disks: v.disksOf(own)}, nil
+}
+
+// chosenPoint returns the recovery point that the request names, or else the newest one.
+func (v *visit) chosenPoint(ctx context.Context, m machineDetail) (api.Snapshot, error) {
+	if label := v.query("point"); label != "" {
+		return v.site.opt.Source.Snapshot(ctx, m.GroupID, label)
+	}
+	list, _, err := v.site.opt.Source.SnapshotsBefore(ctx, m.GroupID, 0, 1)
+	if err != nil || len(list) == 0 {
+		return api.Snapshot{}, cmp.Or(err, fmt.Errorf("%w: %s has no recovery point yet", api.ErrNotFound, m.Name))
+	}
+	return list[0], nil
 }
 
 func openMachine(ctx context.Context, v *visit) error {
@@ -57,8 +88,8 @@ func openMachine(ctx context.Context, v *visit) error {
 	if err != nil {
 		return err
 	}
-	if label := v.query("point"); label != "" {
-		if p, err := v.site.opt.Source.Snapshot(ctx, m.GroupID, label); err != nil {
+	if v.query("point") != "" {
+		if p, err := v.chosenPoint(ctx, m); err != nil {
 			m.Problem = api.ProblemOf(v.explainOutage(err))
 		} else {
 			m.Point = &p
@@ -68,7 +99,7 @@ func openMachine(ctx context.Context, v *visit) error {
 	return nil
 }
 
-// machineParts keeps changing figures out of the parts "actions" and "selected", so that their forms are not replaced while in use.
+// machineParts keeps changing figures out of the parts "selected" and "manage", so that their forms are not replaced while in use.
 func machineParts(ctx context.Context, v *visit) ([]part, error) {
 	m, err := v.machine()
 	if err != nil {
@@ -76,9 +107,11 @@ func machineParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	opened := v.model.(machineDetail)
 	m.Point, m.Problem = opened.Point, opened.Problem
+	g := m.Own
+	g.ID = m.GroupID
 	return []part{{"alerts", "banners", groupBanners(m.Own, v.status.Alerts)}, {"activity", "activity", activityOf(v.status, m.GroupID)},
-		{"state", "machinestate", m}, {"actions", "machineactions", m}, {"timeline", "machinetimeline", v.timeline(ctx, m)},
-		{"selected", "selectedpoint", m}}, nil
+		{"state", "machinestate", m}, {"actions", "machineactions", m}, {"timeline", "timeline", v.timeline(ctx, g, m.Point)},
+		{"selected", "selectedpoint", m}, {"manage", "managemachine", m}}, nil
 }
 
 // restorePreview is the confirmation of a restore.
@@ -98,6 +131,13 @@ func (s *Site) restoreFragment() *page {
 			}
 			in := api.MachineRestore{Point: v.query("point"), Digest: v.query("digest"), As: v.query("as"), Start: v.query("start") != "",
 				Directory: v.query("directory"), Only: v.query("only")}
+			if in.Point == "" { // the confirmation is for the reviewed point, even if a newer one arrives
+				p, err := v.chosenPoint(ctx, m)
+				if err != nil {
+					return nil, err
+				}
+				in.Point, in.Digest = fmt.Sprint(p.Point.End), p.Point.Digest
+			}
 			plan, err := s.opt.Source.PreviewRestore(ctx, m.Own.Name, in)
 			in.Stop = plan.Running && in.As == ""
 			return restorePreview{plan, m.Own.Name, in}, err

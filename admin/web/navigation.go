@@ -6,6 +6,28 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// siteScope says what a daemon protects.
+type siteScope struct {
+	Machines bool // or knows of VMs that it could protect
+	Volumes  bool // that hosts attach
+}
+
+// OnlyMachines reports whether groups, volumes and point numbers are details that users need not see.
+func (s siteScope) OnlyMachines() bool { return s.Machines && !s.Volumes }
+
+func (v *visit) scope() (s siteScope) {
+	list, _ := v.site.opt.Source.MachineList() // a daemon that has not started shows everything
+	copied := map[string]bool{}
+	for _, m := range list.Items {
+		if m.Kind != "" {
+			copied[m.GroupID] = true
+		}
+	}
+	s.Machines = len(copied) > 0 || slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return len(h.Unprotected) > 0 })
+	s.Volumes = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return len(g.Volumes) > 0 && !copied[g.ID] })
+	return s
+}
+
 // navEntry is a link in the navigation. Name is the field nav of the pages that belong to it.
 type navEntry struct {
 	Name, Path, Text string
@@ -33,5 +55,13 @@ func (s layoutData) Navigation() []navEntry {
 	case api.RoleGateway:
 		storage.Below = append(storage.Below, pair)
 	}
-	return append(out, storage, link("jobs", "/jobs", "Jobs"), events, link("settings", "/settings", "Settings"), manual)
+	if s.Scope.Machines {
+		out = append(out, link("report", "/report", "Report"))
+	}
+	jobs, settings := link("jobs", "/jobs", "Jobs"), link("settings", "/settings", "Settings")
+	if s.Scope.OnlyMachines() {
+		storage.Text, storage.Below = "Details", append(storage.Below, jobs, events)
+		return append(out, settings, storage, manual)
+	}
+	return append(out, storage, jobs, events, settings, manual)
 }

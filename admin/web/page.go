@@ -96,6 +96,8 @@ type layoutData struct {
 	Model  any
 	Parts  []rendered
 	Layout string // see visit.layout
+
+	Scope siteScope
 }
 
 // Part returns a part by its ID, for a frame that positions its parts individually.
@@ -156,7 +158,7 @@ func (v *visit) begin(ctx context.Context) error {
 
 // show renders the parts and the frame around them.
 func (v *visit) show(ctx context.Context) (layoutData, error) {
-	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model}
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model, Scope: v.scope()}
 	if v.page.parts == nil {
 		return sh, nil
 	}
@@ -217,6 +219,6 @@ func (s *Site) serveError(w http.ResponseWriter, v *visit, err error) {
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrUnavailable) {
 		s.opt.Fail(v.http, err)
 	}
-	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p}
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p, Scope: v.scope()}
 	s.write(w, v.http, s.problem, sh, p.Status, v.page.fragment)
 }

@@ -3,18 +3,13 @@ package web
 import (
 	"context"
 	"errors"
-	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
-const (
-	filesShown = 1000
-	pointEvery = 3 * time.Second // interval between cluster queries for one viewer
-)
+const pointEvery = 3 * time.Second // interval between cluster queries for one viewer
 
 func (s *Site) pointPage() *page {
 	return &page{path: "/groups/{group}/points/{point}", file: "point.html", nav: "points", role: RoleViewer, open: openPoint, parts: pointParts}
@@ -105,58 +100,4 @@ type pointProblem struct {
 	Key     string
 	Gone    bool
 	Problem *api.Problem
-}
-
-// filesPage shows a directory of a volume at a point.
-func (s *Site) filesPage() *page {
-	return &page{path: "/groups/{group}/points/{point}/files", file: "files.html", nav: "points", role: RoleOperator, open: openFiles}
-}
-
-// filesView is a directory.
-type filesView struct {
-	api.PointFiles
-	Group string
-	Way   []breadcrumb // from the root to the directory
-	File  string       // URL prefix for downloads, to which the file's path is appended
-	Tar   string       // the same for a directory
-	Verb  string       // text of the download links
-}
-
-// breadcrumb is one directory in the breadcrumb trail.
-type breadcrumb struct{ Name, Path string }
-
-func openFiles(ctx context.Context, v *visit) error {
-	group, point, q := v.http.PathValue("group"), v.http.PathValue("point"), v.http.URL.Query()
-	f, err := v.site.opt.Source.PointFiles(ctx, group, point, q.Get("volume"), q.Get("path"), filesShown)
-	if err != nil {
-		return err
-	}
-	v.title = "Files of " + f.Volume + " at " + point
-	base, query, verb := "/api/v1/groups/"+url.PathEscape(group)+"/snapshots/"+url.PathEscape(point), "?volume="+url.QueryEscape(f.Volume), "Download"
-	if f.Unreplayed != "" {
-		query, verb = query+"&ignore_journal=true", "Download anyway"
-	}
-	v.model = filesView{PointFiles: f, Group: group, Way: breadcrumbs(f.Path), Verb: verb,
-		File: base + "/file" + query + "&path=", Tar: base + "/archive" + query + "&path="}
-	return nil
-}
-
-// breadcrumbs splits a path into breadcrumbs. On a volume with several file systems, the first one is the file system.
-func breadcrumbs(path string) []breadcrumb {
-	label, rest, labelled := strings.Cut(path, ":/")
-	way := []breadcrumb{{"/", "/"}}
-	if !labelled {
-		label, rest = "", strings.TrimPrefix(path, "/")
-	} else {
-		label += ":"
-		way = append(way, breadcrumb{label + "/", label + "/"})
-	}
-	at := label
-	for _, name := range strings.Split(rest, "/") {
-		if name != "" {
-			at += "/" + name
-			way = append(way, breadcrumb{name, at})
-		}
-	}
-	return way
 }

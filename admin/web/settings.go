@@ -63,7 +63,7 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 		if g, err := v.group(); err == nil {
 			groups = []api.Group{g}
 		}
-	} else if len(v.status.Groups) == 1 {
+	} else if len(v.status.Groups) == 1 && !v.scope().OnlyMachines() {
 		groups = v.status.Groups
 	}
 	for _, x := range v.status.Volumes {

@@ -10,12 +10,11 @@ import (
 	"sync"
 )
 
-// Site serves the pages of one process. Its only state is the history of recent rates, and a cache.
+// Site serves the pages of one process. Its only state is the history of recent rates.
 type Site struct {
 	opt     Options
 	assets  *assets
 	history *history
-	changes changeCache
 	pages   []*page
 	problem templates       // the error page
 	ctx     context.Context // ends the streams and the sampler
@@ -70,7 +69,7 @@ type templates func() (*template.Template, error)
 func (s *Site) parseOnce(file string) templates {
 	return sync.OnceValues(func() (*template.Template, error) {
 		return template.New(file).Funcs(s.functions()).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html",
-			"templates/machineparts.html", path.Join("templates", file))
+			"templates/machineparts.html", "templates/timelineparts.html", path.Join("templates", file))
 	})
 }
 

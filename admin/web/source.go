@@ -37,6 +37,7 @@ type Source interface {
 	Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error)
 	Jobs() []api.Job
 	Alerts() api.Alerts
+	SiteReport() (api.SiteReport, error)
 	Users() []api.User
 	Tokens() []api.Token
 	// Audit lists at most limit entries before a number, 0 for the newest.

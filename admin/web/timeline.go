@@ -1,192 +1,223 @@
 package web
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"math"
+	"net/url"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
 const (
-	outlineEvery  = 10 * time.Second
-	changesBudget = 300 * time.Millisecond // after this time, the remaining bars wait for the next update
-	changesKept   = 10000
+	gapsEvery      = 30 * time.Second
+	gapPage        = 200 // points in one query
+	landmarksShown = 6   // the others are folded away
+	barHeightMax   = 80  // pixels
 )
 
-// machineTimeline has a bar for each of some consecutive recovery points, and the landmarks of the machine's whole history.
-type machineTimeline struct {
-	Bars      []pointBar // oldest first
+// period is a length of the timeline that a user can choose. The length 0 stands for the whole history.
+type period struct {
+	Name   string
+	length time.Duration
+}
+
+var periods = []period{{"Hour", time.Hour}, {"Day", day}, {"Week", 7 * day}, {"Month", 31 * day}, {"All", 0}}
+
+// timeline shows the recovery points of a machine or a group on a time axis. The query parameters period and until choose the section.
+type timeline struct {
+	All, Named int
+	Oldest     time.Time
+
 	From, To  time.Time
-	Shares    []barPart // of all bars together
+	Ticks     []tick
+	Bars      []pointBar // oldest first
+	Width     float64    // of a slot, in percent
 	Largest   uint64
-	Older     uint64 // the number before which there are more points, or 0
-	Paged     bool
-	Before    uint64     // selects these bars again, so that they stay in place when one is selected
-	Landmarks []landmark // newest first
-	Loading   bool
-	Problem   *api.Problem
+	Sampled   bool       // the bars represent more points than were read
+	Landmarks []landmark // of the whole history, newest first
+	Folded    []landmark
+
+	Periods, Moves []timelineLink
+
+	Loading bool
+	Problem *api.Problem
+
+	section    url.Values // the parameters that show this section again
+	pointPages string     // the prefix of the links to points; if empty, they select the point on the same page
 }
 
-// pointBar is a recovery point in the timeline.
+// timelineLink leads to another section or point.
+type timelineLink struct {
+	ID, Text, Path string
+	Current        bool
+}
+
+// pointBar represents the recovery points in one slot of the axis.
 type pointBar struct {
-	api.Snapshot
-	Known    bool // its changes have been fetched
-	Changed  uint64
-	Shares   []barPart
-	Height   float64 // from 0 to 1
-	Marks    []landmark
-	Selected bool
+	api.Snapshot         // the newest of them
+	X, Height    float64 // in percent and in pixels
+	Sent         uint64  // the most of any of them
+	Marks        []landmark
+	Trouble      bool
+	Selected     bool
 }
 
-// landmark is a snapshot, a passed drill or a ransomware alert.
-type landmark struct {
-	Kind, Text string
-	At         time.Time
-	Point      api.Point // zero if no point is that old
+// Link returns the address that selects a point, and leaves the bars in place.
+func (t timeline) Link(p api.Point) string {
+	if t.pointPages != "" {
+		return fmt.Sprint(t.pointPages, p.End)
+	}
+	return timelinePath(t.section, "point", fmt.Sprint(p.End))
 }
 
-func (v *visit) timeline(ctx context.Context, m machineDetail) machineTimeline {
+// timelinePath returns the address of this page with the parameters q, of which one is replaced.
+func timelinePath(q url.Values, name, value string) string {
+	q = maps.Clone(q)
+	q.Set(name, value)
+	maps.DeleteFunc(q, func(_ string, values []string) bool { return values[0] == "" })
+	return "?" + q.Encode() + "#timeline"
+}
+
+func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapshot) timeline {
 	if v.status.Outage.Unreached() {
-		return machineTimeline{Problem: api.ProblemOf(outageError(v.status.Outage))}
+		return timeline{Problem: api.ProblemOf(outageError(v.status.Outage))}
 	}
 	if !v.streams() { // an outage may not have been detected yet, and the stream supplies what is missing
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, outagePatience)
 		defer cancel()
 	}
-	before, _ := strconv.ParseUint(v.query("before"), 10, 64) // 0 selects the newest points
-	if before == 0 && m.Point != nil {
-		before = m.Point.Number + pointsShown/2
-	}
-	list, err := cachedCall(v, "points", pointsEvery, func() (p pointsView, err error) {
-		p.Rows, p.Older, err = v.site.pageOf(ctx, api.Group{ID: m.GroupID}, before)
-		return p, err
-	})
+	outline, err := cachedCall(v, "outline", pointsEvery, func() (api.PointOutline, error) { return v.site.opt.Source.PointOutline(ctx, g.ID) })
 	if err != nil {
-		return machineTimeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
+		return timeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
 	}
-	out := machineTimeline{Older: list.Older, Paged: before != 0, Landmarks: v.landmarks(ctx, m, list.Rows)}
-	var all []api.ChunkCount
-	began := time.Now()
-	for _, p := range list.Rows {
-		chunks, known := v.site.changes.get(p.Point)
-		if !known && time.Since(began) < changesBudget {
-			chunks, known = v.site.fetchChanges(ctx, m.GroupID, p.Point)
+	if len(outline.Points) == 0 {
+		return timeline{}
+	}
+	out := timeline{All: outline.All, Named: outline.Named}
+	axis := out.chooseSection(v, outline.Points, selected)
+	points := slices.Clone(outline.Points)
+	if out.Sampled = outline.All > len(points) && len(points) > slotsMax; out.Sampled {
+		more, err := cachedCall(v, "gaps", gapsEvery, func() ([]api.Snapshot, error) { return v.site.fillGaps(ctx, g.ID, points, axis, selected) })
+		if err != nil {
+			return timeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
 		}
-		bar := pointBar{Snapshot: p, Known: known, Shares: barOf(chunks), Selected: m.Point != nil && samePoint(m.Point.Point, p.Point)}
-		for _, share := range bar.Shares {
-			bar.Changed += share.Bytes
+		points = append(points, more...)
+	}
+	slices.SortStableFunc(points, func(a, b api.Snapshot) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Number, a.Number)) })
+	points = slices.CompactFunc(points, func(a, b api.Snapshot) bool { return samePoint(a.Point, b.Point) })
+	marks := v.landmarks(ctx, g, points)
+	n := min(len(marks), landmarksShown)
+	out.Landmarks, out.Folded = marks[:n], marks[n:]
+	out.draw(axis, points, marks, selected)
+	out.linkNeighbours(points, selected)
+	return out
+}
+
+// chooseSection returns the axis that the request asks for, and sets the links to other sections. A selected point is always on it.
+func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.Snapshot) timeAxis {
+	byTime := func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) } // a provider's clock may have gone back
+	oldest, newest := slices.MinFunc(points, byTime).Time, slices.MaxFunc(points, byTime).Time
+	t.Oldest, t.section = oldest, url.Values{}
+	var length time.Duration
+	for _, p := range periods {
+		current := p.Name == cmp.Or(v.query("period"), "All")
+		if current {
+			length = p.length
 		}
-		for _, l := range out.Landmarks {
-			if samePoint(l.Point, p.Point) {
+		if current || p.length < newest.Sub(oldest) {
+			path := timelinePath(url.Values{"point": {v.query("point")}, "until": {v.query("until")}}, "period", p.Name)
+			t.Periods = append(t.Periods, timelineLink{"period-" + p.Name, p.Name, path, current})
+		}
+	}
+	if length == 0 {
+		return axisOf(oldest, newest)
+	}
+	until := newest
+	if seconds, err := strconv.ParseInt(v.query("until"), 10, 64); err == nil {
+		until = time.Unix(min(max(seconds, oldest.Unix()), newest.Unix()), 0)
+	}
+	if selected != nil && !axisOf(until.Add(-length), until).contains(selected.Time) {
+		until = selected.Time.Add(min(length/2, newest.Sub(selected.Time)))
+	}
+	axis := axisOf(until.Add(-length), until)
+	t.section = url.Values{"period": {v.query("period")}, "until": {fmt.Sprint(until.Unix())}}
+	if oldest.Before(axis.from) {
+		t.addMove("earlier", "‹ Earlier", timelinePath(t.section, "until", fmt.Sprint(until.Add(-length).Unix())))
+	}
+	if !axis.contains(newest) {
+		t.addMove("later", "Later ›", timelinePath(t.section, "until", fmt.Sprint(until.Add(length).Unix())))
+	}
+	return axis
+}
+
+func (t *timeline) addMove(id, text, path string) {
+	t.Moves = append(t.Moves, timelineLink{ID: id, Text: text, Path: path})
+}
+
+// fillGaps reads the points that a sample leaves out wherever a slot would wrongly appear empty, and around the selected point. The
+// sample is spread evenly by count, so it lacks most of the old points, which retention has thinned out.
+func (s *Site) fillGaps(ctx context.Context, groupID string, sample []api.Snapshot, axis timeAxis, selected *api.Snapshot) (out []api.Snapshot, err error) {
+	before := sample[0].Number
+	for i, older := range sample[1:] {
+		newer := sample[i]
+		hidesSlot := newer.Time.Truncate(axis.slot).Sub(older.Time.Truncate(axis.slot)) > axis.slot && newer.Time.After(axis.from) && older.Time.Before(axis.to)
+		if !hidesSlot && (selected == nil || selected.Number > newer.Number || selected.Number < older.Number) {
+			continue
+		}
+		for before = min(before, newer.Number); before > older.Number; before = out[len(out)-1].Number {
+			list, more, err := s.opt.Source.SnapshotsBefore(ctx, groupID, before, gapPage)
+			if out = append(out, list...); err != nil || !more || len(list) == 0 {
+				return out, err
+			}
+		}
+	}
+	return out, nil
+}
+
+// draw sets the axis and the bars. The points are sorted newest first.
+func (t *timeline) draw(axis timeAxis, points []api.Snapshot, marks []landmark, selected *api.Snapshot) {
+	t.From, t.To, t.Ticks, t.Width = axis.from, axis.to, axis.ticks(), axis.percent(axis.from.Add(axis.slot))
+	for _, p := range slices.Backward(points) {
+		if !axis.contains(p.Time) {
+			continue
+		}
+		if x := axis.percent(p.Time.Truncate(axis.slot)); len(t.Bars) == 0 || x > t.Bars[len(t.Bars)-1].X {
+			t.Bars = append(t.Bars, pointBar{X: x})
+		}
+		bar := &t.Bars[len(t.Bars)-1]
+		bar.Snapshot, bar.Sent, t.Largest = p, max(bar.Sent, p.PackBytes), max(t.Largest, p.PackBytes)
+		bar.Trouble = bar.Trouble || p.Lost || p.Damaged || p.Suspect
+		bar.Selected = bar.Selected || selected != nil && samePoint(selected.Point, p.Point)
+		for _, l := range marks {
+			if samePoint(l.Point, p.Point) && !slices.ContainsFunc(bar.Marks, func(o landmark) bool { return o.Kind == l.Kind }) {
 				bar.Marks = append(bar.Marks, l)
 			}
 		}
-		all = append(all, chunks...)
-		out.Bars, out.Largest = append(out.Bars, bar), max(out.Largest, bar.Changed)
-		out.From, out.To, out.Before = p.Time, list.Rows[0].Time, list.Rows[0].Number+1
 	}
-	slices.Reverse(out.Bars)
-	for i, bar := range out.Bars { // on a linear scale, the first copy would flatten all other bars
-		out.Bars[i].Height = max(math.Sqrt(float64(bar.Changed)/float64(max(out.Largest, 1))), 0.03)
+	for i, bar := range t.Bars { // on a linear scale, the first copy would flatten all other bars
+		t.Bars[i].Height = math.Round(barHeightMax * max(math.Sqrt(float64(bar.Sent)/float64(max(t.Largest, 1))), 0.1))
 	}
-	out.Shares = barOf(all)
-	return out
 }
 
-func samePoint(a, b api.Point) bool { return a.Timeline == b.Timeline && a.End == b.End }
-
-// landmarks lists a machine's landmarks. Those of a query that fails are left out until it is repeated.
-func (v *visit) landmarks(ctx context.Context, m machineDetail, shown []api.Snapshot) (out []landmark) {
-	src := v.site.opt.Source
-	outline, _ := cachedCall(v, "outline", outlineEvery, func() (api.PointOutline, error) { return src.PointOutline(ctx, m.GroupID) })
-	points := slices.Concat(shown, outline.Points)
-	slices.SortStableFunc(points, func(a, b api.Snapshot) int { return b.Time.Compare(a.Time) })
-	add := func(l landmark) {
-		if !slices.ContainsFunc(out, func(o landmark) bool { return o.Kind == l.Kind && samePoint(o.Point, l.Point) }) {
-			out = append(out, l)
-		}
+// linkNeighbours adds the links that step through the points, of which several may share a bar.
+func (t *timeline) linkNeighbours(points []api.Snapshot, selected *api.Snapshot) {
+	i := slices.IndexFunc(points, func(p api.Snapshot) bool { return selected != nil && samePoint(p.Point, selected.Point) })
+	if i >= 0 && i+1 < len(points) {
+		t.addMove("previous", "Previous point", t.Link(points[i+1].Point))
 	}
-	for _, p := range points {
-		if p.Name != "" {
-			add(landmark{"snapshot", "Snapshot " + p.Name, p.Time, p.Point})
-		}
+	if i > 0 {
+		t.addMove("next", "Next point", t.Link(points[i-1].Point))
 	}
-	_, drilled := api.PlanOf(v.status.Plans, m.GroupID)
-	if p := drilled.Passed; !p.Time.IsZero() {
-		add(landmark{"drill", "Passed a drill", p.Time, p})
-	}
-	for _, p := range v.passedPoints(ctx, m) {
-		if slices.ContainsFunc(points, func(kept api.Snapshot) bool { return samePoint(kept.Point, p) }) {
-			add(landmark{"drill", "Passed a drill", p.Time, p})
-		}
-	}
-	alerts, _ := cachedCall(v, "alerts", pointsEvery, func() (api.Alerts, error) { return src.Alerts(), nil })
-	for _, a := range alerts.Items {
-		if a.Rule != api.RuleScrambled || a.Group == "" || !m.Own.Called(a.Group) {
-			continue
-		}
-		l := landmark{Kind: "alert", Text: "Ransomware alert", At: a.Since}
-		if i := slices.IndexFunc(points, func(p api.Snapshot) bool { return !p.Time.After(a.Since) }); i >= 0 {
-			l.Point = points[i].Point
-		}
-		add(l)
-	}
-	slices.SortStableFunc(out, func(a, b landmark) int { return b.At.Compare(a.At) })
-	return out
 }
 
-// passedPoints returns the points from which a machine has passed a drill. Retention may have removed them since.
-func (v *visit) passedPoints(ctx context.Context, m machineDetail) (out []api.Point) {
-	if m.Plan == "" {
-		return nil
-	}
-	runs, _ := cachedCall(v, "drills", outlineEvery, func() ([]api.Run, error) { return v.site.opt.Source.Runs(ctx, m.Plan) })
-	for _, r := range runs {
-		for _, x := range r.Machines {
-			if r.Kind == api.RunDrill && x.GroupID == m.GroupID && x.Result == api.ResultPassed {
-				out = append(out, x.Point)
-			}
-		}
-	}
-	return out
-}
-
-// fetchChanges asks the cluster for the changes of a point, which lists of points leave out.
-func (s *Site) fetchChanges(ctx context.Context, groupID string, p api.Point) (chunks []api.ChunkCount, ok bool) {
-	full, err := s.opt.Source.Snapshot(ctx, groupID, strconv.FormatUint(p.End, 10))
-	if err != nil || !samePoint(full.Point, p) {
-		return nil, false
-	}
-	for _, volume := range full.Volumes {
-		chunks = append(chunks, volume.Chunks...)
-	}
-	s.changes.put(p, chunks)
-	return chunks, true
-}
-
-// changeCache keeps the changes of recovery points for all viewers, so that they cross the link once. Its zero value is empty.
-type changeCache struct {
-	mu      sync.Mutex
-	byPoint map[api.Point][]api.ChunkCount
-}
-
-func (c *changeCache) get(p api.Point) ([]api.ChunkCount, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	chunks, ok := c.byPoint[p]
-	return chunks, ok
-}
-
-func (c *changeCache) put(p api.Point, chunks []api.ChunkCount) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.byPoint == nil || len(c.byPoint) >= changesKept {
-		c.byPoint = map[api.Point][]api.ChunkCount{}
-	}
-	c.byPoint[p] = chunks
+// HasTrouble reports whether a bar is red.
+func (t timeline) HasTrouble() bool {
+	return slices.ContainsFunc(t.Bars, func(b pointBar) bool { return b.Trouble })
 }
