@@ -109,6 +109,20 @@ func (p pageSource) Retention(ctx context.Context, group string) (api.RetentionP
 	return p.backend.Retention.Retention(ctx, group)
 }
 
+func (p pageSource) Defaults(ctx context.Context) (api.Defaults, error) {
+	return p.backend.Retention.Defaults(ctx)
+}
+
+func (p pageSource) PreviewDefaults(ctx context.Context, in api.DefaultsSet) (api.Defaults, error) {
+	in.DryRun = true
+	return p.backend.Retention.SetDefaults(ctx, in)
+}
+
+func (p pageSource) PreviewRetirement(ctx context.Context, machine string, in api.MachineRetire) (api.Retirement, error) {
+	in.DryRun = true
+	return p.backend.Retirements.RetireMachine(ctx, machine, in)
+}
+
 func (p pageSource) Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error) {
 	return p.backend.Differ.Diff(ctx, volume, from, to, limit, report)
 }

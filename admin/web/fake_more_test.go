@@ -20,7 +20,7 @@ func (f *fake) ExplainLag(_ context.Context, group string) (api.Lag, error) {
 func points(group string) []api.Snapshot {
 	out := make([]api.Snapshot, 0, 1000)
 	for i := 1000; i > 0; i-- {
-		p := api.Snapshot{Group: group, Number: uint64(i), Point: api.Point{Timeline: "t", End: uint64(10 * i)}, KeptBy: "rule", PackBytes: 1 << 16,
+		p := api.Snapshot{Group: group, Number: uint64(10 * i), Point: api.Point{Timeline: "t", End: uint64(10 * i)}, KeptBy: "rule", PackBytes: 1 << 16,
 			Time: time.Unix(1700000000, 0).Add(time.Duration(i) * time.Minute), Volumes: []api.SnapshotVolume{{Name: "vm1", Size: 1 << 30}}}
 		if i%100 == 0 {
 			p.Name, p.KeptBy = fmt.Sprintf("name-%d", i), "name"
@@ -36,16 +36,16 @@ func (f *fake) Snapshots(_ context.Context, group string) ([]api.Snapshot, error
 
 func (f *fake) SnapshotsBefore(ctx context.Context, group string, before uint64, limit int) (list []api.Snapshot, more bool, err error) {
 	for _, p := range points(group) {
-		if p.Number = p.Point.End; before == 0 || p.Number < before {
+		if before == 0 || p.Number < before {
 			list = append(list, p)
 		}
 	}
 	return list[:min(limit, len(list))], len(list) > limit, f.reach(ctx)
 }
 
-func (f *fake) PointOutline(_ context.Context, group string) (api.PointOutline, error) {
+func (f *fake) PointOutline(ctx context.Context, group string) (api.PointOutline, error) {
 	all := points(group)
-	return api.PointOutline{All: len(all), Named: len(all) / 100, Points: all}, nil
+	return api.PointOutline{All: len(all), Named: len(all) / 100, Points: all}, f.reach(ctx)
 }
 
 func (f *fake) Snapshot(ctx context.Context, group, point string) (api.Snapshot, error) {
@@ -55,7 +55,6 @@ func (f *fake) Snapshot(ctx context.Context, group, point string) (api.Snapshot,
 	for _, p := range points(group) {
 		if p.Name == point || fmt.Sprint(p.Point.End) == point {
 			p.Volumes[0].Chunks = []api.ChunkCount{{Class: "SmallData", Bytes: (1 + p.Number%7) << 20}, {Class: "LargeData", Bytes: 1 << (16 + p.Number%11)}}
-			p.Number = p.Point.End
 			return p, nil
 		}
 	}

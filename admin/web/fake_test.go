@@ -9,13 +9,21 @@ import (
 	"sync"
 	"testing"
 	"time"
+	_ "time/tzdata"
 
 	"go.uber.org/goleak"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// The tests run in a zone that differs from UTC and changes its clocks.
+func TestMain(m *testing.M) {
+	var err error
+	if time.Local, err = time.LoadLocation("Europe/Berlin"); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // fake is a Source in memory.
 type fake struct {

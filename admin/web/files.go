@@ -65,9 +65,9 @@ func openMachineFiles(ctx context.Context, v *visit) error {
 	if err != nil { // the other disks may be readable
 		view.Volume, view.Problem = volume, api.ProblemOf(v.explainOutage(err))
 	}
-	view.Back = breadcrumb{m.Name, "/machines/" + m.GroupID + "?point=" + point}
+	view.Back = breadcrumb{m.Title(), "/machines/" + m.GroupID + "?point=" + point}
 	view.Page, view.Disks = "/machines/"+m.GroupID+"/files?point="+point+"&volume=", disks
-	v.title, v.model = "Files of "+m.Name+" as of "+momentText(p.Time), view
+	v.title, v.model = "Files of "+m.Title()+" as of "+momentText(p.Time), view
 	return nil
 }
 

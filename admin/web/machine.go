@@ -17,10 +17,11 @@ func (s *Site) machinePage() *page {
 // machineDetail is a machine on its own page.
 type machineDetail struct {
 	machineRow
-	Own     api.Group   // its group at this daemon; zero if there is none
-	Gateway gatewayLink // the gateway that has its group
-	Viewer  Viewer
-	Disks   []machineDisk
+	Own       api.Group   // its group at this daemon; zero if there is none
+	Gateway   gatewayLink // the gateway that has its group
+	Viewer    Viewer
+	Retirable bool // by this viewer at this daemon
+	Disks     []machineDisk
 
 	Point   *api.Snapshot // the selected recovery point; nil stands for the newest one
 	Problem *api.Problem  // why that point cannot be shown
@@ -53,14 +54,26 @@ func (m machineDetail) Restorable() bool {
 // CanFailBack reports whether the machine is a VM at the standby site.
 func (m machineDetail) CanFailBack() bool { return canFailBack(m.MachineStatus) }
 
-// machine returns the machine that the page is about, which the path gives by its name or the ID of its group.
+// findMachine returns the index of the machine that has a name or a group ID, or else of the only one whose VM has that name, or -1.
+func findMachine(all []api.MachineStatus, name string) int {
+	if i := slices.IndexFunc(all, func(m api.MachineStatus) bool { return m.Name == name || m.GroupID == name }); i >= 0 {
+		return i
+	}
+	renamed := func(m api.MachineStatus) bool { return m.VMName == name }
+	if i := slices.IndexFunc(all, renamed); !slices.ContainsFunc(all[i+1:], renamed) {
+		return i
+	}
+	return -1
+}
+
+// machine returns the machine that the page is about.
 func (v *visit) machine() (machineDetail, error) {
 	list, err := v.site.opt.Source.MachineList()
 	if err != nil {
 		return machineDetail{}, err
 	}
 	name := v.http.PathValue("machine")
-	i := slices.IndexFunc(list.Items, func(m api.MachineStatus) bool { return m.Name == name || m.GroupID == name })
+	i := findMachine(list.Items, name)
 	if i < 0 {
 		return machineDetail{}, fmt.Errorf("%w: machine %q", api.ErrNotFound, name)
 	}
@@ -68,7 +81,7 @@ func (v *visit) machine() (machineDetail, error) {
 	gateway, _, _ := strings.Cut(m.Group, "/")
 	own, _ := v.status.Group(m.GroupID) // a gateway also lists machines that have left it
 	return machineDetail{machineRow: v.machineRow(m), Own: own, Gateway: v.gatewayLink(list, gateway), Viewer: v.viewer,
-		Disks: v.disksOf(own)}, nil
+		Disks: v.disksOf(own), Retirable: v.status.Role != api.RoleGateway && v.viewer.MayAdminister()}, nil
 }
 
 // chosenPoint returns the recovery point that the request names, or else the newest one.
@@ -95,7 +108,7 @@ func openMachine(ctx context.Context, v *visit) error {
 			m.Point = &p
 		}
 	}
-	v.title, v.model = m.Name, m
+	v.title, v.model = m.Title(), m
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -56,20 +55,6 @@ func TestLinksToGateways(t *testing.T) {
 		f.machines.Hosts[0].Page = c.page
 		expectPage(t, site, "http://"+c.browser+"/protect", c.want)
 	}
-}
-
-func TestTimeline(t *testing.T) {
-	f, all := withMachines(api.RoleProvider, 1), points("g0")
-	passed := all[5].Point
-	passed.Time = all[5].Time
-	f.status.Plans = []api.PlanSummary{{Name: "shop", Groups: []api.PlanGroup{{ID: "g0", Passed: passed}}}}
-	f.alerts = []api.Alert{{Rule: api.RuleScrambled, Group: "web0", Since: all[2].Time.Add(time.Second)}, {Rule: api.RuleScrambled, Group: "other", Since: all[3].Time}}
-	site := newSite(t, f)
-	expectPage(t, site, "/machines/web0", "bar-9950", "landmark drill", "bar-9960", "bar-9980", "landmark alert", "bar-9990", "landmark snapshot",
-		`<rect class="LargeData"`, "?before=9510", "Snapshot name-100<", "!alert-9970")
-	expectPage(t, site, "/machines/web0?point=500", "bar-500", `aria-current="true"`, "bar-510", "/groups/g0/points/500/files?volume=vm1",
-		`value="2023-11-14T23:03:20Z"`, "https://gw1.example:8480/machines/g0?point=500", "!Review restore")
-	expectPage(t, site, "/machines/web0?point=3", "Current state", "There is no point")
 }
 
 func TestOnlyActionsThatApply(t *testing.T) {

@@ -13,7 +13,12 @@ const settingsEvery = 3 * time.Second // interval between cluster queries for on
 func (s *Site) settingsPage() *page {
 	return &page{path: "/settings", file: "settings.html", nav: "settings", role: RoleViewer, parts: settingsParts,
 		open: func(ctx context.Context, v *visit) error {
-			v.title, v.model = "Settings", settingsOf(ctx, v)
+			view := settingsOf(ctx, v)
+			if len(view.Groups) == 0 || v.atNode() { // otherwise the rule of the only group is all that matters
+				d := v.defaults(ctx)
+				view.Defaults = &d
+			}
+			v.title, v.model = "Settings", view
 			return nil
 		}}
 }
@@ -36,15 +41,21 @@ type settingsView struct {
 	Alerts  api.Alerts
 	Users   []api.User // only for admins, like the tokens
 	Tokens  []api.Token
+
+	Defaults *defaultsView // only in the frame
 }
 
 type volumeSetting struct{ ID, Name, Sensitivity string }
 
 type groupSetting struct {
 	api.Group
-	Rule  api.Retention
-	Known bool // the retention rule is known
+	Rule    api.Retention
+	Known   bool // the retention rule is known
+	Default bool // it is the cluster's default
 }
+
+// Counts returns the fields of the form for the retention rule.
+func (g groupSetting) Counts() []keepCount { return keepCounts(&g.Rule) }
 
 // Zone returns the time zone of the group's bandwidth limit. It returns "" for the machine's zone, which the status describes in
 // words.
@@ -77,7 +88,7 @@ func settingsOf(ctx context.Context, v *visit) settingsView {
 	}
 	for _, g := range groups {
 		plan, err := cachedCall(v, "retention "+g.ID, settingsEvery, func() (api.RetentionPlan, error) { return src.Retention(ctx, g.ID) })
-		view.Groups = append(view.Groups, groupSetting{g, plan.Retention, err == nil})
+		view.Groups = append(view.Groups, groupSetting{g, plan.Retention, err == nil, plan.Default})
 	}
 	if v.viewer.MayAdminister() {
 		view.Users, view.Tokens = src.Users(), src.Tokens()

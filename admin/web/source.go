@@ -34,6 +34,10 @@ type Source interface {
 	Moment(ctx context.Context, group, point string) (api.Moment, error)
 	Clones(ctx context.Context) ([]api.Clone, error)
 	Retention(ctx context.Context, group string) (api.RetentionPlan, error)
+	Defaults(ctx context.Context) (api.Defaults, error)
+	// PreviewDefaults and PreviewRetirement describe what a request would delete. They change nothing.
+	PreviewDefaults(ctx context.Context, in api.DefaultsSet) (api.Defaults, error)
+	PreviewRetirement(ctx context.Context, machine string, in api.MachineRetire) (api.Retirement, error)
 	Diff(ctx context.Context, volume, from, to string, limit int, report func(api.Progress)) (api.SnapshotDiff, error)
 	Jobs() []api.Job
 	Alerts() api.Alerts

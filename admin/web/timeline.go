@@ -97,12 +97,12 @@ func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapsho
 	if err != nil {
 		return timeline{Loading: ctx.Err() != nil, Problem: api.ProblemOf(err)}
 	}
-	if len(outline.Points) == 0 {
+	points := slices.DeleteFunc(slices.Clone(outline.Points), func(p api.Snapshot) bool { return p.Time.IsZero() })
+	if len(points) == 0 {
 		return timeline{}
 	}
 	out := timeline{All: outline.All, Named: outline.Named}
-	axis := out.chooseSection(v, outline.Points, selected)
-	points := slices.Clone(outline.Points)
+	axis := out.chooseSection(v, points, selected)
 	if out.Sampled = outline.All > len(points) && len(points) > slotsMax; out.Sampled {
 		more, err := cachedCall(v, "gaps", gapsEvery, func() ([]api.Snapshot, error) { return v.site.fillGaps(ctx, g.ID, points, axis, selected) })
 		if err != nil {
@@ -125,14 +125,15 @@ func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.
 	byTime := func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) } // a provider's clock may have gone back
 	oldest, newest := slices.MinFunc(points, byTime).Time, slices.MaxFunc(points, byTime).Time
 	t.Oldest, t.section = oldest, url.Values{}
+	name, end := v.requestedSection(points)
 	var length time.Duration
 	for _, p := range periods {
-		current := p.Name == cmp.Or(v.query("period"), "All")
+		current := p.Name == name
 		if current {
 			length = p.length
 		}
 		if current || p.length < newest.Sub(oldest) {
-			path := timelinePath(url.Values{"point": {v.query("point")}, "until": {v.query("until")}}, "period", p.Name)
+			path := timelinePath(url.Values{"point": {v.query("point")}, "until": {end}}, "period", p.Name)
 			t.Periods = append(t.Periods, timelineLink{"period-" + p.Name, p.Name, path, current})
 		}
 	}
@@ -140,14 +141,14 @@ func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.
 		return axisOf(oldest, newest)
 	}
 	until := newest
-	if seconds, err := strconv.ParseInt(v.query("until"), 10, 64); err == nil {
+	if seconds, err := strconv.ParseInt(end, 10, 64); err == nil {
 		until = time.Unix(min(max(seconds, oldest.Unix()), newest.Unix()), 0)
 	}
 	if selected != nil && !axisOf(until.Add(-length), until).contains(selected.Time) {
 		until = selected.Time.Add(min(length/2, newest.Sub(selected.Time)))
 	}
 	axis := axisOf(until.Add(-length), until)
-	t.section = url.Values{"period": {v.query("period")}, "until": {fmt.Sprint(until.Unix())}}
+	t.section = url.Values{"period": {name}, "until": {fmt.Sprint(until.Unix())}}
 	if oldest.Before(axis.from) {
 		t.addMove("earlier", "‹ Earlier", timelinePath(t.section, "until", fmt.Sprint(until.Add(-length).Unix())))
 	}
@@ -155,6 +156,15 @@ func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.
 		t.addMove("later", "Later ›", timelinePath(t.section, "until", fmt.Sprint(until.Add(length).Unix())))
 	}
 	return axis
+}
+
+// requestedSection returns the parameters period and until. Addresses of release 0.4.0 have the number of a later point instead.
+func (v *visit) requestedSection(points []api.Snapshot) (name, until string) {
+	before, _ := strconv.ParseUint(v.query("before"), 10, 64) // 0 matches no point
+	if i := slices.IndexFunc(points, func(p api.Snapshot) bool { return p.Number < before }); i >= 0 {
+		return "Hour", fmt.Sprint(points[i].Time.Unix())
+	}
+	return cmp.Or(v.query("period"), "All"), v.query("until")
 }
 
 func (t *timeline) addMove(id, text, path string) {

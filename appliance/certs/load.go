@@ -108,7 +108,7 @@ func (l *Loaded) Valid(now time.Time) error {
 		return nil
 	}
 	return fmt.Errorf("%s: valid from %s to %s, and it is %s; %s", filepath.Join(l.dir, file),
-		cert.NotBefore.Format(time.DateTime), cert.NotAfter.Format(time.DateTime), now.UTC().Format(time.DateTime), advice)
+		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339), advice)
 }
 
 // TLS returns a configuration for both ends of a connection to the provider port. As a client, it accepts only the

@@ -148,10 +148,10 @@ func (r *report) certificates(c config.Config) {
 }
 
 func (r *report) certificate(i certs.Info, now time.Time) {
-	end := i.NotAfter.Local().Format(time.DateTime)
+	end := i.NotAfter.Local().Format(time.DateTime + " MST")
 	switch left := i.NotAfter.Sub(now); {
 	case now.Before(i.NotBefore):
-		r.add("certificates", Error, "set the clock, or wait", "%s is not valid before %s", i.File, i.NotBefore.Local().Format(time.DateTime))
+		r.add("certificates", Error, "set the clock, or wait", "%s is not valid before %s", i.File, i.NotBefore.Local().Format(time.DateTime+" MST"))
 	case left <= 0:
 		r.add("certificates", Error, "to renew it, run: weir cert renew DIR --ca DIR", "%s expired at %s", i.File, end)
 	case left < certExpiryWarning:

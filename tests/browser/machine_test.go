@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A VM is protected, drilled, restored, failed over and failed back in the browser. The scenario checks the content of its image.
+// A VM is protected, drilled, restored, failed over, failed back and retired in the browser. The scenario checks the content of its image.
 //
 //weir:full-only
 func TestLifeOfAMachine(t *testing.T) {
@@ -56,7 +56,7 @@ func TestLifeOfAMachine(t *testing.T) {
 	home.Virsh(t, "start", "web")
 	play(t, ctx, "machine", map[string]any{"base": "http://" + node.Addresses.Admin, "setup": setupURL(t, node), "gatewaySetup": setupURL(t, gw),
 		"home": home.URI, "standby": standby.URI, "scratch": home.Dir, "disks": disks, "image": image})
-	if state := home.Virsh(t, "domstate", "web"); state != "running" {
-		t.Errorf("after the failback the VM is %s at home", state)
+	if state := home.Virsh(t, "domstate", "store"); state != "running" {
+		t.Errorf("after its retirement the VM is %s at home", state)
 	}
 }

@@ -289,6 +289,12 @@
     refuse(field.form, { field, message: `“${field.value}” is not allowed here.` + (near ? ` “${near}” would be.` : "") });
   }, true);
 
+  // A confirmation describes the input that was reviewed, so it is removed when that changes.
+  document.addEventListener("input", (e) => {
+    const place = document.getElementById(e.target.form?.dataset.place);
+    if (place?.querySelector("form:not([data-running])")) place.replaceChildren();
+  });
+
   document.addEventListener("submit", (e) => {
     const form = e.target;
     if (!form.dataset.call && !form.dataset.show && !form.querySelector('[data-as="time"]')) return;

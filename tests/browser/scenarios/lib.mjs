@@ -38,7 +38,8 @@ async function end(status) {
 // open creates a separate browser context with one page. An error on the page fails the current step.
 export async function open(options = {}) {
   // Reduced motion turns smooth scrolling off, which can move a button away between the press and the release of a click.
-  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, baseURL: facts.base, acceptDownloads: true, reducedMotion: "reduce", ...options });
+  const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, baseURL: facts.base, acceptDownloads: true, reducedMotion: "reduce",
+    timezoneId: "America/New_York", ...options });
   context.setDefaultTimeout(patience);
   const page = await context.newPage();
   page.complaints = [];
@@ -111,6 +112,27 @@ export async function accessible(page, what) {
   await page.setViewportSize(size);
   if (cut.length) throw new Error(`${what}: on a phone these tables are cut off: ${cut.join(", ")}`);
   if (over > 0) throw new Error(`${what}: wider than a phone by ${over} pixels`);
+}
+
+// plain checks that a page of a site with only machines shows no internals. Closed details, commands and paths may have them.
+export async function plain(page) {
+  let text = await page.locator("body").innerText();
+  for (const code of await page.locator("pre, code").allInnerTexts()) text = text.replace(code, "");
+  const found = text.match(/.*(?<![\w/])([Gg]roups?|[Vv]olumes?|epochs?|[Pp]oint \d+(?![:-])|[A-Z][a-z]+([A-Z][a-z]+)+|[a-z]+_[a-z_]+)\b.*/g);
+  if (found) page.complaints.push(`${page.url()} shows internals: ${found.join(" | ")}`);
+}
+
+// allPlain checks every page that a user reaches without opening the details or the manual.
+export async function allPlain(page) {
+  const start = page.url(), pages = new Map([["/", new URL("/", start).href]]);
+  for (const address of pages.values()) {
+    await page.goto(address);
+    await plain(page);
+    const links = await page.locator(":is(header, main) a:not([download])").evaluateAll((all) =>
+      all.filter((a) => a.checkVisibility() && a.origin === location.origin && !a.text.startsWith("Details")).map((a) => [a.pathname, a.href]));
+    for (const [path, href] of links) if (!pages.has(path) && !/^\/(api|manual)\b/.test(path)) pages.set(path, href);
+  }
+  await page.goto(start);
 }
 
 // sees waits until an element shows a text.

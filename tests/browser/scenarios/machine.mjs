@@ -1,6 +1,6 @@
 // The life of a VM, at a provider node and at the gateway of its host.
 import { readFileSync } from "node:fs";
-import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
+import { scenario, open, step, sees, accessible, allPlain, firstLogin, run, facts } from "./lib.mjs";
 
 process.env.LIBVIRT_AUTOSTART = "0"; // virsh must not start a daemon of its own
 
@@ -107,6 +107,21 @@ await scenario(async () => {
     await accessible(node, "machine");
   });
 
+  await step("a time is read as it is shown", node, async () => {
+    const [, shown] = /of (.*) \S+$/.exec(await node.locator("#selected h2").innerText());
+    await toMachine(node);
+    await sees(node, "#state", /Running.*8.0 MiB/s);
+    await node.getByText("Enter a time").click();
+    await node.getByLabel("Last recovery point up to").fill("noon");
+    await press(node, "Find point");
+    await sees(node, ".outcome.bad", "is not a time");
+    await node.getByLabel("Last recovery point up to").fill(shown);
+    await press(node, "Find point");
+    await sees(node, "#selected h2", shown);
+    await link(node, "Snapshot good").click();
+    await sees(node, "#selected h2", "Snapshot good");
+  });
+
   await step("the VM is restored to that point", gateway, async () => {
     await write(facts.home, 2);
     await toGateway("Restore");
@@ -123,14 +138,14 @@ await scenario(async () => {
 
   await step("the plan is failed over", node, async () => {
     await virsh(facts.home, "destroy", "web");
-    await link(node, "Fail over plan shop").click();
+    await link(node, "Fail over this machine").click();
     await node.getByLabel("Fail over although").check();
     await confirm(node, "shop", "Fail over plan");
     await sees(node, "#latest .cardhead", /Failover.*passed/s);
     await node.locator("#h-failover").waitFor({ state: "detached" });
     await write(facts.standby, 3);
     await toMachine(node);
-    await sees(node, "#state", /Failed over.*node p1/s);
+    await sees(node, "#state", /Failed over.*standby site, on p1/s);
   });
 
   await step("the plan is failed back", node, async () => {
@@ -146,5 +161,40 @@ await scenario(async () => {
     expectImage(3);
     await link(node, "Machines").click();
     await sees(node, "#machines tbody tr", /web.*Protected.*gateway gw1/);
+  });
+
+  await step("the defaults are set, and the report is read", node, async () => {
+    await link(node, "Settings").click();
+    for (const field of await node.locator("#defaults [type=number]").all()) await field.fill("0");
+    await node.getByLabel("daily", { exact: true }).fill("7");
+    await node.getByLabel("weekly", { exact: true }).fill("4");
+    await node.getByLabel("Directory for standby disks").fill(facts.disks);
+    await press(node, "Review defaults");
+    await sees(node, "#preview", "7 daily, 4 weekly");
+    await accessible(node, "defaults");
+    await press(node, "Save defaults");
+    await sees(node, "#defaults", `7 daily, 4 weekly. Standby disks are created in ${facts.disks}`);
+    await link(node, "Report").click();
+    await sees(node, "#report tbody tr", /web.*8.0 MiB/);
+    await accessible(node, "report");
+  });
+
+  await step("the node shows no internals", node, () => allPlain(node));
+  await step("the gateway shows no internals", gateway, () => allPlain(gateway));
+
+  await step("the VM is renamed and retired", node, async () => {
+    await virsh(facts.home, "destroy", "web");
+    await virsh(facts.home, "domrename", "web", "store");
+    await virsh(facts.home, "start", "store");
+    await link(node, "Machines").click();
+    await sees(node, "#machines", "VM store");
+    await node.goto("/machines/store");
+    await sees(node, "h1", "web (VM store)");
+    await node.getByText("Retire this machine").click();
+    await press(node, "Review retirement");
+    await sees(node, "#retirement", "will be deleted on");
+    await accessible(node, "retire");
+    await confirm(node, "web", "Retire machine");
+    await sees(node, "#actions", "Cancel retirement");
   });
 });

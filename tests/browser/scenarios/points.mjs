@@ -31,7 +31,7 @@ await scenario(async () => {
     await page.getByLabel("Snapshot name").fill("after");
     await page.getByRole("button", { name: "Create snapshot" }).click();
     await sees(page, "#points", "after");
-    await sees(page, "#line", "2 with a name");
+    await sees(page, "#timeline", "2 with a name");
     await accessible(page, "points");
   });
 
@@ -95,7 +95,7 @@ await scenario(async () => {
     await page.getByLabel("Type before to confirm").fill("before");
     await page.getByRole("button", { name: "Delete point" }).click();
     await page.waitForURL("**/groups/main");
-    await sees(page, "#line", "1 with a name");
+    await sees(page, "#timeline", "1 with a name");
   });
 
   await step("give another name to a point", page, async () => {

@@ -1,0 +1,43 @@
+package web
+
+import (
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func TestMachinePage(t *testing.T) {
+	f := withMachines(api.RoleGateway, 2)
+	f.status.Volumes = append(f.status.Volumes, api.Volume{Name: "web0-nvram", Group: "web0"})
+	f.machines.Items[0].Power, f.machines.Items[0].VMName = api.PowerOff, "shop"
+	site := newSite(t, f)
+	expectPage(t, site, "/machines/shop", "<h1>web0 (VM shop)", "Shut off", "1.0 TiB", "1 disk<", "Review restore", `"/machines/g0/files"`, "!Review retirement")
+	expectPage(t, site, "/machines/g0/restore", `name="point" value="10000"`)
+	expectPage(t, site, "/machines/g0/files", "as of 15 Nov 2023 15:53:20 CET", "/machines/g0/files?point=10000&amp;volume=vm1&amp;path=", "/snapshots/10000/file?")
+	f.machines.Items[1].VMName = "shop"
+	expectPage(t, site, "/machines/shop", "There is no machine")
+	f.machines.Items[0].VMName = "web1"
+	expectPage(t, site, "/machines/web1", "<h1>web1 ")
+}
+
+func TestRetiring(t *testing.T) {
+	f := withMachines(api.RoleProvider, 1)
+	site := newSite(t, f)
+	expectPage(t, site, "/machines/web0", "Run drill", "Review retirement")
+	expectPage(t, site, "/machines/g0/retire", "deleted on 14 Nov 2023", "/machines/g0/retirement", `value="7"`, `data-confirm="web0"`)
+	expectPage(t, site, "/machines/g0/retire?keep_days=0", "deleted at once", `value="0"`)
+	expectPage(t, site, "/machines/g0/retire?keep_days=-1", "not a whole number")
+	f.machines.Items[0].State, f.machines.Items[0].FreeAt = api.MachineRetired, time.Now()
+	expectPage(t, site, "/machines/web0", "Cancel retirement", "Browse files", "!Review retirement", "!Run drill", "!Fail over this")
+}
+
+func TestDefaultsAndReport(t *testing.T) {
+	const review = "/settings/defaults?retention.keep_daily=7&retention.keep_weekly=4&standby_directory="
+	site := newSite(t, withMachines(api.RoleProvider, 1))
+	expectPage(t, site, "/settings", `value="10"`, `value="/srv/standby"`, "Review defaults", `name="report"`)
+	expectPage(t, site, review+"/srv/standby", "7 daily, 4 weekly", "12 recovery points will be deleted", `keep_daily" value="7"`, "!standby_directory")
+	expectPage(t, site, review+"/new", `name="standby_directory" value="/new"`)
+	expectPage(t, site, "/report", "web0", "up to 12s", "3.0 GiB", "12 days")
+	expectPage(t, newSite(t, withMachines(api.RoleGateway, 1)), "/settings", "10 last", "!Review defaults")
+}
