@@ -27,6 +27,8 @@ type Runs interface {
 	Drill(ctx context.Context, in api.DrillRequest, report func(api.Progress)) (api.Run, error)
 	// FailoverPlan starts a failover, or continues the one that has fenced the groups, and returns when it has a result.
 	FailoverPlan(ctx context.Context, in api.PlanFailoverRequest, report func(api.Progress)) (api.Run, error)
+	// ReviewFailover says what FailoverPlan would do, and changes nothing.
+	ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error)
 	// StopRun ends the plan's unfinished run. That needs force unless it is a drill.
 	StopRun(ctx context.Context, plan string, force bool, report func(api.Progress)) (api.Run, error)
 	Runs(ctx context.Context, plan string) ([]api.Run, error)
@@ -59,6 +61,7 @@ func planRoutes(b Backend) []*route {
 			return b.Plans.CheckPlan(ctx, in.Plan)
 		}),
 		progressRoute(calls.Drill, b.Runs.Drill),
+		jsonRoute(calls.ReviewFailover, b.Runs.ReviewFailover),
 		progressRoute(calls.FailoverPlan, b.Runs.FailoverPlan),
 		progressRoute(calls.CutoverPlan, b.PlanCutovers.CutoverPlan),
 		progressRoute(calls.StopRun, func(ctx context.Context, in calls.StopRunIn, report func(api.Progress)) (api.Run, error) {

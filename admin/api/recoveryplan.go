@@ -125,10 +125,11 @@ type PlanGroup struct {
 	Drilled   time.Time `json:"drilled,omitzero" doc:"when that drill started"`
 	Passed    Point     `json:"passed,omitzero" doc:"its recovery point in the plan's last passed drill"`
 
+	Unchecked    bool   `json:"unchecked,omitempty" doc:"it has joined the plan since the latest check of its readiness"`
 	LastFailover string `json:"last_failover,omitempty" enum:"passed,started,defined,failed,skipped" doc:"its result in the plan's newest failover"`
 }
 
-// OfHosts returns the selection of the plan's machines on the given hosts, of which at least one must have a machine in the plan.
+// OfHosts returns the selection of the plan's machines on the given hosts. It selects all if they have all of its machines, or none.
 func (p PlanSummary) OfHosts(hosts ...string) Selection {
 	if !slices.ContainsFunc(p.Groups, func(g PlanGroup) bool { return g.Host != "" && !slices.Contains(hosts, g.Host) }) {
 		return Selection{}

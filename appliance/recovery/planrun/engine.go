@@ -181,6 +181,8 @@ func resultOf(machines []api.RunMachine) string {
 		return api.ResultStarted
 	case has(api.ResultPassed):
 		return api.ResultPassed
+	case has(api.ResultDefined) && !has(api.ResultFailed):
+		return api.ResultStarted
 	}
 	return api.ResultFailed // no machine is running
 }

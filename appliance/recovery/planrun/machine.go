@@ -22,6 +22,7 @@ type machine struct {
 	index int
 	plan  api.PlanMachine
 	name  string // of the domain
+	off   bool   // it is only defined
 
 	host     *host
 	domain   hypervisor.Domain
@@ -34,7 +35,7 @@ func (x *execution) machine(index int) *machine {
 	for _, r := range records {
 		groups = append(groups, r.Group)
 	}
-	m := &machine{execution: x, index: index, plan: records[index].PlanMachine, name: domainNames(groups)[index]}
+	m := &machine{execution: x, index: index, plan: records[index].PlanMachine, name: domainNames(groups)[index], off: records[index].Off}
 	if x.kind == api.RunDrill {
 		m.name = "drill-" + x.id + "-" + m.name
 	}
@@ -91,12 +92,12 @@ func (m *machine) run(ctx context.Context, step *barrier) error {
 		err = m.resume(ctx)
 	} else if err == nil {
 		err = m.start(ctx, phase)
-		if arrive(); err == nil {
+		if arrive(); err == nil && !m.off {
 			step.wait(ctx)
 			err = m.beginChecking(ctx)
 		}
 	}
-	if err == nil {
+	if err == nil && !m.off {
 		err = m.await(ctx, phase == api.MachineChecking)
 	}
 	explanation, isFailure := err.(failure)
@@ -108,6 +109,8 @@ func (m *machine) run(ctx context.Context, step *barrier) error {
 		switch {
 		case isFailure:
 			r.Result = api.ResultFailed
+		case m.off:
+			r.Result = api.ResultDefined
 		case len(r.Checks) == 0:
 			r.Result = api.ResultStarted
 		default:
@@ -158,7 +161,7 @@ func (m *machine) usesNBD() bool {
 	return false
 }
 
-// start takes the machine from the given phase to the end of the phase starting, at which it is paused.
+// start takes the machine from the given phase to the end of the phase starting, at which it is paused, or only defined.
 func (m *machine) start(ctx context.Context, phase string) error {
 	select {
 	case m.slots <- struct{}{}:
@@ -169,7 +172,7 @@ func (m *machine) start(ctx context.Context, phase string) error {
 	if phase == api.MachinePending {
 		if err := m.record(ctx, func(r *api.RunMachine) {
 			*r = api.RunMachine{PlanMachine: r.PlanMachine, GroupID: r.GroupID, Point: r.Point, Domain: r.Domain, Disks: r.Disks, Warnings: r.Warnings,
-				Phase: api.MachinePreparing}
+				Off: r.Off, PowerReason: r.PowerReason, Phase: api.MachinePreparing}
 		}); err != nil {
 			return err
 		}
@@ -250,7 +253,9 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 	} else {
 		m.connectToBridges(ctx, &hardware)
 	}
-	if state > hypervisor.Off {
+	if state > hypervisor.Off && m.off {
+		return errors.New("it was to stay off, but is already running; shut it down, or add --start")
+	} else if state > hypervisor.Off {
 		return m.domain.Create(ctx)
 	}
 	if err := m.awaitUnused(ctx); err != nil {
@@ -260,10 +265,18 @@ func (m *machine) create(ctx context.Context, offer hypervisor.Host) error {
 		if outdated, err := m.domain.UsesClone(ctx, m.prepared.DeletedClone); err != nil {
 			return err
 		} else if !outdated {
-			return m.domain.Create(ctx)
+			return m.createUnlessOff(ctx)
 		}
 	}
 	return m.defineAndCreate(ctx, hardware)
+}
+
+// createUnlessOff starts the QEMU process of a defined machine. One that stays off must not start with its host either.
+func (m *machine) createUnlessOff(ctx context.Context) error {
+	if m.off {
+		return m.domain.SetAutostart(ctx, false)
+	}
+	return m.domain.Create(ctx)
 }
 
 // releaseGrace is how long the connections of a machine that was just powered off may stay open.

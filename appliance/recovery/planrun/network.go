@@ -11,35 +11,24 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
-	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/recovery/drillnet"
+	"github.com/weirstor/weir/appliance/recovery/recoveryplan"
 )
 
-// networkOf returns the name under which a plan maps the network of a NIC.
-func networkOf(nic api.MachineNIC) string { return cmp.Or(machinedef.NetworkName(nic), "default") }
-
-// bridgeOf returns the bridge to which a plan maps a NIC, or "". A port group without its own mapping has that of its network.
-func bridgeOf(nic api.MachineNIC, bridges map[string]string) string {
-	return cmp.Or(bridges[networkOf(nic)], bridges[nic.Network])
-}
-
-// Networks returns the names that a plan must map for a machine.
-func Networks(d api.MachineDefinition) (names []string) {
-	for _, nic := range d.NICs {
-		names = append(names, networkOf(nic))
-	}
-	return names
+func (m *machine) networks() recoveryplan.NetworkMap {
+	run := m.journal.current()
+	return recoveryplan.NetworkMap{Bridges: run.Networks, Same: run.SameNetworks}
 }
 
 // connectToBridges connects the NICs of a move or a failover. A NIC whose network is not mapped is left out, because a machine
 // without one of its networks is more useful in a disaster than no machine.
 func (m *machine) connectToBridges(ctx context.Context, hardware *hostconfig.Machine) {
-	bridges, nics := m.journal.current().Networks, hardware.Definition.NICs
+	networks, nics := m.networks(), hardware.Definition.NICs
 	hardware.Definition.NICs = nil
 	for i, nic := range nics {
-		bridge := bridgeOf(nic, bridges)
+		bridge := networks.Bridge(nic)
 		if bridge == "" {
-			m.warn("Network interface %d was left out, because the plan has no bridge for network %s.", i+1, networkOf(nic))
+			m.warn("Network interface %d was left out, because the plan has no bridge for network %s.", i+1, recoveryplan.NetworkOf(nic))
 			continue
 		}
 		hardware.Definition.NICs = append(hardware.Definition.NICs, nic)
@@ -59,7 +48,7 @@ func (m *machine) connectToSwitch(ctx context.Context, hardware *hostconfig.Mach
 			return err
 		}
 	}
-	bridges := m.journal.current().Networks
+	networks := m.networks()
 	hardware.Definition.NICs = slices.Clone(hardware.Definition.NICs)
 	for i := range hardware.Definition.NICs {
 		nic := &hardware.Definition.NICs[i]
@@ -69,7 +58,7 @@ func (m *machine) connectToSwitch(ctx context.Context, hardware *hostconfig.Mach
 			return fmt.Errorf("%q is not a MAC address", nic.MAC)
 		}
 		// Networks that the plan maps to one bridge are one network.
-		port := drillnet.NIC{Machine: m.plan.Group, MAC: drillnet.MAC(mac), Network: cmp.Or(bridgeOf(*nic, bridges), "unmapped "+networkOf(*nic)),
+		port := drillnet.NIC{Machine: m.plan.Group, MAC: drillnet.MAC(mac), Network: cmp.Or(networks.Bridge(*nic), "unmapped "+recoveryplan.NetworkOf(*nic)),
 			Tunnel: drillnet.Tunnel{Switch: tunnels[mac.String()].Remote, Machine: tunnels[mac.String()].Local}}
 		if i == 0 {
 			port.Expected = checkedAddresses(m.plan)

@@ -8,15 +8,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-func TestPortGroupFallsBackToItsNetwork(t *testing.T) {
-	bridges := map[string]string{"ovs": "br0", "ovs/dmz": "br1"}
-	for group, want := range map[string]string{"": "br0", "office": "br0", "dmz": "br1"} {
-		if got := bridgeOf(api.MachineNIC{Network: "ovs", PortGroup: group}, bridges); got != want {
-			t.Errorf("port group %q is connected to %q, want %s", group, got, want)
-		}
-	}
-}
-
 func TestStaticAddressIsNotOffered(t *testing.T) {
 	m := planned("db", 1, api.PlanCheck{Kind: api.CheckPort, Argument: "10.0.0.1:1", Static: true}, api.PlanCheck{Kind: api.CheckPort, Argument: "10.0.0.2:1"})
 	if got := fmt.Sprint(checkedAddresses(m.PlanMachine)); got != "[10.0.0.2]" {

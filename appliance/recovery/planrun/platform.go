@@ -29,7 +29,7 @@ func (m *machine) defineAndCreate(ctx context.Context, hardware hostconfig.Machi
 		err = m.seedTPM(ctx, def.TPM)
 	}
 	if err == nil {
-		err = m.domain.Create(ctx)
+		err = m.createUnlessOff(ctx)
 	}
 	// libvirt has no error code for a missing swtpm, or for a state that it cannot load.
 	if err == nil || ctx.Err() != nil || def.TPM.Model == "" || !strings.Contains(strings.ToLower(err.Error()), "tpm") {
@@ -44,7 +44,7 @@ func (m *machine) defineAndCreate(ctx context.Context, hardware hostconfig.Machi
 	if err := m.domain.Define(ctx, hardware); err != nil {
 		return err
 	}
-	if err := m.domain.Create(ctx); err != nil {
+	if err := m.createUnlessOff(ctx); err != nil {
 		return err
 	}
 	m.warn("It has no TPM, so an encrypted disk may ask for its recovery key: %s.", printable(err.Error(), maxErrorText))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/recovery/hypervisor"
+	"github.com/weirstor/weir/appliance/recovery/recoveryplan"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -15,9 +16,10 @@ const emulationWarning = "Hypervisor %s has no KVM, so its machines are emulated
 
 // Check verifies that the hypervisors could start the machines of a plan now: that they answer, and have the bridges, the firmware,
 // the memory, and no domain with the same name or UUID. definitions has the current hardware by PlanMachine.Group. A machine that
-// is missing there is only checked for its hypervisor and its name. Check changes nothing.
+// is missing there is only checked for its hypervisor and its name. One with api.StartNever needs no memory and no network.
+// Check changes nothing.
 func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness {
-	c := readinessCheck{hosts: newHostSet(e.Hypervisors), bridges: plan.Networks}
+	c := e.newCheck(plan)
 	defer c.hosts.close()
 	var groups, hypervisors []string
 	for _, m := range plan.Machines {
@@ -38,7 +40,10 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 		for i, m := range plan.Machines {
 			if m.Hypervisor == name {
 				d := sized(definitions[m.Group], m)
-				memory += d.MemoryBytes
+				if m.Start != api.StartNever {
+					memory += d.MemoryBytes
+					c.checkNetworks(ctx, h, m.Group, d.NICs)
+				}
 				c.checkMachine(ctx, h, offer, m.Group, names[i], d)
 			}
 		}
@@ -50,6 +55,18 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 	c.Warnings = append(c.Warnings, definitionWarnings(groups, definitions)...)
 	c.Checked = time.Now()
 	return c.Readiness
+}
+
+// CheckNetworks returns the problems of Check that concern networks. It is cheap enough to be repeated every few seconds.
+func (e *Engine) CheckNetworks(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) []string {
+	c := e.newCheck(plan)
+	defer c.hosts.close()
+	for _, m := range plan.Machines {
+		if h, err := c.hosts.get(m.Hypervisor); err == nil && m.Start != api.StartNever {
+			c.checkNetworks(ctx, h, m.Group, definitions[m.Group].NICs)
+		}
+	}
+	return c.Problems
 }
 
 // NotRunning returns the groups whose machines a run has started, and that are off or cannot be found now.
@@ -94,8 +111,13 @@ func definitionWarnings(groups []string, definitions map[string]api.MachineDefin
 
 type readinessCheck struct {
 	api.Readiness
-	hosts   hostSet
-	bridges map[string]string
+	hosts    hostSet
+	networks recoveryplan.NetworkMap
+	seen     map[[2]string]bool // by hypervisor and bridge
+}
+
+func (e *Engine) newCheck(plan api.RecoveryPlan) *readinessCheck {
+	return &readinessCheck{hosts: newHostSet(e.Hypervisors), networks: recoveryplan.NetworkMap{Bridges: plan.Networks, Same: plan.SameNetworks}, seen: map[[2]string]bool{}}
 }
 
 func (c *readinessCheck) problem(format string, args ...any) {
@@ -117,32 +139,39 @@ func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hyperv
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%s can start only if its UEFI variables are in a standby file, and not in a drill, "+
 			"because hypervisor %s has a libvirt older than 8.5. Upgrade libvirt there.", group, h.name))
 	}
-	for _, nic := range d.NICs {
-		bridge := bridgeOf(nic, c.bridges)
+	if existing, err := h.Conflict(ctx, domain, d.UUID); err != nil {
+		c.problem("Hypervisor %s cannot list its domains: %v.", h.name, err)
+	} else if existing != "" {
+		c.problem("%s cannot be defined on hypervisor %s, because domain %s has the same name or UUID. If that domain is obsolete, run: virsh -c %s undefine --keep-nvram %s",
+			group, h.name, existing, shell.Word(h.uri), shell.Word(existing))
+	}
+}
+
+func (c *readinessCheck) checkNetworks(ctx context.Context, h *host, group string, nics []api.MachineNIC) {
+	for _, nic := range nics {
+		network, bridge := recoveryplan.NetworkOf(nic), c.networks.Bridge(nic)
 		if bridge == "" {
-			c.problem("%s is connected to network %s. Map that network to a bridge under networks in the plan.", group, networkOf(nic))
+			c.problem("%s is connected to network %s. Map that network to a bridge under networks in the plan.", group, network)
 			continue
 		}
+		if nic.PortGroup != "" && c.networks.Bridges[network] == "" {
+			c.Warnings = appendNew(c.Warnings, fmt.Sprintf("Port group %s shares bridge %s with the rest of its network. To separate them, map it under networks in the plan.",
+				network, bridge))
+		}
+		if c.seen[[2]string{h.name, bridge}] {
+			continue
+		}
+		c.seen[[2]string{h.name, bridge}] = true
 		isNetwork, active := h.Network(ctx, bridge)
 		switch exists, isBridge := h.Interface(ctx, bridge); {
 		case active:
 		case isNetwork:
 			c.problem("Network %s of hypervisor %s is not active. Run: virsh -c %s net-start %s", bridge, h.name, shell.Word(h.uri), shell.Word(bridge))
 		case !exists:
-			c.problem("Hypervisor %s has no bridge %s.", h.name, bridge)
+			c.problem("Hypervisor %s has no bridge %s. Create it, or map network %s of %s to another bridge in the plan.", h.name, bridge, network, group)
 		case !isBridge:
 			c.problem("Interface %s of hypervisor %s is not a Linux bridge, so no machine can be connected to it.", bridge, h.name)
 		}
-		if c.bridges[networkOf(nic)] == "" {
-			c.Warnings = appendNew(c.Warnings, fmt.Sprintf("Port group %s shares bridge %s with the rest of its network. To separate them, map it under networks in the plan.",
-				networkOf(nic), bridge))
-		}
-	}
-	if existing, err := h.Conflict(ctx, domain, d.UUID); err != nil {
-		c.problem("Hypervisor %s cannot list its domains: %v.", h.name, err)
-	} else if existing != "" {
-		c.problem("%s cannot be defined on hypervisor %s, because domain %s has the same name or UUID. If that domain is obsolete, run: virsh -c %s undefine --keep-nvram %s",
-			group, h.name, existing, shell.Word(h.uri), shell.Word(existing))
 	}
 }
 

@@ -2,30 +2,41 @@ package recoveryplan
 
 import (
 	"cmp"
-	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
-// Draft returns a plan file that starts the groups in one step, for an administrator to edit. hypervisor may be empty.
-func Draft(name, hypervisor string, networks, groups []string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "name: %s\n", name)
-	fmt.Fprintf(&b, "on: %q  # a name in the node's setting hypervisors\n", cmp.Or(hypervisor, "kvm1"))
-	b.WriteString("objective: 15m  # until all checks have passed\n")
-	b.WriteString("drill: {at: \"02:00\"}  # every night; remove the line for drills on request only\n")
-	if len(networks) > 0 {
-		b.WriteString("networks:  # the bridge at the standby site for each network of the machines\n")
+// Draft returns a plan that starts the groups, and the other machines unless others is nil, in one step. nics are the interfaces of
+// them all. A network for which an administrator has to choose a bridge is mapped to "".
+func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, others *api.PlanOthers) api.RecoveryPlan {
+	p := api.RecoveryPlan{Name: name, ObjectiveSeconds: 900, Drill: &api.Timetable{At: "02:00"}, DrillSpace: defaultDrillSpace,
+		Networks: map[string]string{}, SameNetworks: true}
+	for _, nic := range nics {
+		p.Networks[NetworkOf(nic)] = cmp.Or(p.Networks[NetworkOf(nic)], NetworkMap{Same: true}.Bridge(nic))
 	}
-	for _, network := range networks {
-		fmt.Fprintf(&b, "  %q: br0\n", network)
+	if len(p.Networks) == 1 { // a guess cannot join two networks
+		p.Networks[NetworkOf(nics[0])] = cmp.Or(p.Networks[NetworkOf(nics[0])], "br0")
 	}
-	b.WriteString("# The machines of a step start together, and the next step starts when their checks have passed.\n")
-	b.WriteString("# Checks: agent, \"port 10.0.0.5:443\", \"run COMMAND\", \"hook NAME\". A machine without checks never counts as passed.\n")
-	b.WriteString("steps:\n")
-	indent := "  - "
-	for _, group := range groups {
-		fmt.Fprintf(&b, "%s- {group: %q, check: []}\n", indent, group)
-		indent = "    "
+	m := api.PlanMachine{Step: 1, Hypervisor: cmp.Or(hypervisor, "kvm1"), WithinSeconds: defaultWithin.Seconds()}
+	if others != nil {
+		p.Others = &api.PlanOthers{PlanMachine: m, Hosts: others.Hosts}
 	}
-	return b.String()
+	for _, m.Group = range groups {
+		p.Machines = append(p.Machines, m)
+	}
+	return p
+}
+
+var networkLine = regexp.MustCompile(`(?m)^  (?:# )?(".*"): \S+$`)
+
+// Complete gives every machine in the file of a draft the same checks and, unless bridge is empty, maps every network to that bridge.
+// It works on the text, which is all that a node before release 0.5.0 returns.
+func Complete(draft, bridge string, checks []string) string {
+	if bridge != "" {
+		draft = networkLine.ReplaceAllString(draft, "  $1: "+strings.ReplaceAll(strconv.Quote(bridge), "$", "$$"))
+	}
+	return strings.ReplaceAll(draft, "check: []}\n", "check: "+quotedList(checks)+"}\n")
 }

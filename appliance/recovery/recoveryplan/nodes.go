@@ -21,6 +21,7 @@ func expandShortForms(root *yaml.Node) error {
 		toMapping(drill, "at")
 		toList(slot(*drill, "on"))
 	}
+	toList(slot(root, "exclude"))
 	steps := child(root, "steps")
 	if steps == nil || steps.Kind != yaml.SequenceNode {
 		return nil
@@ -42,6 +43,7 @@ func expandShortForms(root *yaml.Node) error {
 				return fmt.Errorf("line %d: the plan has more than %d machines; divide it into several plans", m.Line, MachinesMax)
 			}
 			toList(slot(m, "check"))
+			toList(slot(m, "others"))
 		}
 	}
 	return nil

@@ -39,7 +39,9 @@ const (
 type Site struct {
 	Groups      []string          // as GATEWAY/GROUP, or as the name of the group's machine
 	IDs         map[string]string // equal for the names of one group; may be nil
-	Planned     map[string]string // the name of the plan that a group is already in
+	Planned     map[string]string // the name of the plan that already names a group
+	Hosts       []string          // the gateways
+	Others      map[string]string // the name of the plan that has the other machines of a gateway; "" stands for all gateways
 	Hypervisors []string
 	Hooks       []string
 }
@@ -52,6 +54,9 @@ type planFile struct {
 	Drill      *drillKeys        `yaml:"drill"`
 	DrillSpace config.Size       `yaml:"drill_space"`
 	Steps      [][]machineKeys   `yaml:"steps"`
+
+	Exclude       []string `yaml:"exclude"`
+	OtherNetworks string   `yaml:"other_networks"`
 }
 
 type machineKeys struct {
@@ -64,6 +69,8 @@ type machineKeys struct {
 	Within   config.Duration `yaml:"within"`
 	Wait     config.Duration `yaml:"wait"`
 	Optional bool            `yaml:"optional"`
+	Start    string          `yaml:"start"`
+	Others   []string        `yaml:"others"`
 }
 
 var (
@@ -146,7 +153,10 @@ func (v *validator) fail(n *yaml.Node, key, format string, args ...any) {
 
 func (v *validator) plan(f planFile) api.RecoveryPlan {
 	p := api.RecoveryPlan{Name: v.name, Networks: f.Networks, ObjectiveSeconds: v.seconds(v.root, "objective", f.Objective),
-		DrillSpace: int64(cmp.Or(f.DrillSpace, defaultDrillSpace))}
+		DrillSpace: int64(cmp.Or(f.DrillSpace, defaultDrillSpace)), Exclude: f.Exclude, SameNetworks: f.OtherNetworks != "none"}
+	if !slices.Contains([]string{"", "same", "none"}, f.OtherNetworks) {
+		v.fail(v.root, "other_networks", "other_networks is %.80q: want same or none", f.OtherNetworks)
+	}
 	v.checkNetworks(f.Networks)
 	if p.DrillSpace < 1<<20 {
 		v.fail(v.root, "drill_space", "drill_space is %d bytes: give a unit, as in 20G", p.DrillSpace)
@@ -174,9 +184,14 @@ func (v *validator) plan(f planFile) api.RecoveryPlan {
 			if m.Hypervisor == "" {
 				v.fail(v.root, "name", "the plan does not say where its machines start: add on: NAME; %s", v.hypervisorChoice())
 			}
-			p.Machines = append(p.Machines, m)
+			if keys.Others != nil {
+				v.addOthers(&p, steps.Content[i].Content[j], m, keys.Others)
+			} else {
+				p.Machines = append(p.Machines, m)
+			}
 		}
 	}
+	v.checkExcluded(f.Exclude)
 	return p
 }
 
@@ -216,9 +231,14 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 		v.fail(n, "machine", "give either machine or group, not both")
 	}
 	keys.Group = cmp.Or(keys.Group, keys.Machine)
-	m := api.PlanMachine{Group: keys.Group, Memory: int64(keys.Memory), CPUs: keys.CPUs, Optional: keys.Optional,
+	m := api.PlanMachine{Group: keys.Group, Memory: int64(keys.Memory), CPUs: keys.CPUs, Optional: keys.Optional, Start: keys.Start,
 		WithinSeconds: v.seconds(n, "within", cmp.Or(keys.Within, config.Duration(defaultWithin))), WaitSeconds: v.seconds(n, "wait", keys.Wait)}
-	v.checkGroup(n, keys.Group)
+	if keys.Others == nil {
+		v.checkGroup(n, keys.Group)
+	}
+	if !slices.Contains([]string{"", api.StartAlways, api.StartNever}, m.Start) {
+		v.fail(n, "start", "start is %.80q: want always or never", m.Start)
+	}
 	if keys.On != "" {
 		v.checkHypervisor(n, keys.On)
 	}

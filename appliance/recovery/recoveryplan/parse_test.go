@@ -10,7 +10,7 @@ import (
 )
 
 var site = Site{Groups: []string{"gw1/dc1", "gw1/db", "gw1/web1", "gw1/wiki", "gw1/mail"}, Planned: map[string]string{"gw1/db": "shop", "gw1/mail": "office"},
-	Hypervisors: []string{"kvm1", "kvm2"}, Hooks: []string{"smoke"}}
+	Hypervisors: []string{"kvm1", "kvm2"}, Hooks: []string{"smoke"}, Hosts: []string{"gw1", "gw2"}, Others: map[string]string{"gw2": "office"}}
 
 func sample(t testing.TB) string {
 	b, err := os.ReadFile("testdata/shop.yaml")
@@ -21,7 +21,7 @@ func sample(t testing.TB) string {
 }
 
 func TestParse(t *testing.T) {
-	want := api.RecoveryPlan{Name: "shop", Networks: map[string]string{"VLAN20": "br20", "DMZ": "br30"}, ObjectiveSeconds: 900, DrillSpace: 10 << 30,
+	want := api.RecoveryPlan{Name: "shop", Networks: map[string]string{"VLAN20": "br20", "DMZ": "br30"}, ObjectiveSeconds: 900, DrillSpace: 10 << 30, SameNetworks: true,
 		Drill: &api.Timetable{At: "02:00", Days: []string{"mon", "thu"}, Zone: "UTC"},
 		Machines: []api.PlanMachine{
 			{Group: "gw1/dc1", Step: 1, Hypervisor: "kvm1", WithinSeconds: 300, Checks: []api.PlanCheck{{Kind: "agent"}, {Kind: "port", Argument: "10.0.20.5:389"}}},
@@ -67,6 +67,15 @@ func TestErrorsGiveLineAndCause(t *testing.T) {
 		{"within: 10m", "within: 2d", "line 8: within is 48h0m0s, and the limit is 24h"},
 		{"hook smoke", "hook /bin/sh", `line 9: check "hook /bin/sh": the setting check_hooks of this node lists smoke`},
 		{"gw1/wiki", "gw1/db", "line 10: group gw1/db is already in line 8"},
+		{"group: gw1/db", "others: gw3", `line 8: gateway "gw3" is not known`},
+		{"group: gw1/db", "others: [gw1, gw2]", "line 8: plan office already has the other machines of gateway gw2"},
+		{"group: gw1/db", "others: []", "line 8: others is empty"},
+		{"within: 10m", "others: all", "line 8: give either others or one machine"},
+		{"steps:\n", "steps:\n  - others: all\n  - others: gw1\n", "line 8: the plan already has an entry others"},
+		{"within: 10m", "start: no", `line 8: start is "no": want always or never`},
+		{"objective: 15m", "exclude: gw1/db", "line 4: machine gw1/db is excluded, but is also in line 8"},
+		{"objective: 15m", "exclude: [typo]", `line 4: the cluster has no machine "typo"`},
+		{"objective: 15m", "other_networks: br0", "want same or none"},
 		{"2G", "2048", "line 10: memory is 2048 bytes"},
 		{"2G", "17T", "line 10: memory is 18691697672192 bytes, and the limit is 16T"},
 		{"cpus: 2", "cpus: 256", "line 9: cpus is 256: want 1 to 255"},
@@ -77,13 +86,6 @@ func TestErrorsGiveLineAndCause(t *testing.T) {
 		if _, err := Parse([]byte(strings.Replace(sample(t), c[0], c[1], 1)), site); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("with %.40q: %v\nwant %s", c[1], err, c[2])
 		}
-	}
-}
-
-func TestDraftIsAValidPlan(t *testing.T) {
-	p, err := Parse([]byte(Draft("shop", "kvm2", []string{"VM Network: 1"}, []string{"gw1/db", "gw1/wiki"})), site)
-	if err != nil || len(p.Machines) != 2 || p.Machines[1].Step != 1 || p.Machines[1].Hypervisor != "kvm2" || p.Networks["VM Network: 1"] != "br0" || p.Drill.At != "02:00" {
-		t.Errorf("%+v, %v", p, err)
 	}
 }
 

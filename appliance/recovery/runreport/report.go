@@ -3,6 +3,7 @@ package runreport
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,6 +52,9 @@ func outcome(run api.Run) string {
 	case api.ResultFailed:
 		return "FAILED after " + after
 	case api.ResultStarted:
+		if !slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return m.Result == api.ResultStarted }) {
+			return "finished after " + after + ", with every machine left off"
+		}
 		return "started after " + after + ", but not every machine has a check"
 	default:
 		return run.Result + " after " + after
@@ -83,7 +87,7 @@ func machinesState(run api.Run) string {
 
 func newMachine(m api.RunMachine) machine {
 	out := machine{Group: m.Group, Result: m.Result, Outcome: machineOutcome(m)}
-	facts := []fact{{"Cause", m.Explanation}, {"Step", fmt.Sprint(m.Step)}, {"Recovery point", point(m.Point)}}
+	facts := []fact{{"Cause", m.Explanation}, {"Power", m.PowerReason}, {"Step", fmt.Sprint(m.Step)}, {"Recovery point", point(m.Point)}}
 	if m.Domain != "" {
 		facts = append(facts, fact{"Domain", m.Domain + " on " + m.Hypervisor})
 	}
@@ -109,6 +113,8 @@ func machineOutcome(m api.RunMachine) string {
 	switch {
 	case m.Result == api.ResultStarted:
 		text += ", but it has no checks"
+	case m.Result == api.ResultDefined:
+		text += ", and left off"
 	case m.Result == "" && (m.Phase == api.MachineRemoved || m.Phase == api.MachinePending):
 		text = "no result"
 	case !m.Started.IsZero() && !m.Ended.IsZero():

@@ -28,12 +28,8 @@ func (s *Service) Drill(ctx context.Context, in api.DrillRequest, report func(ap
 	if err != nil {
 		return api.Run{}, err
 	}
-	r := s.newDrill(p)
-	r.KeepSeconds = in.Keep.Seconds()
-	if err := s.checkHypervisors(p); err != nil {
-		return api.Run{}, err
-	}
-	if err := s.choosePoints(ctx, p, r, groups, in.PlanPoints); err != nil {
+	r, err := s.newDrill(ctx, p, groups, in)
+	if err != nil {
 		return api.Run{}, err
 	}
 	id := r.ID
@@ -44,7 +40,7 @@ func (s *Service) Drill(ctx context.Context, in api.DrillRequest, report func(ap
 				return fmt.Errorf("%w: %w", api.ErrConflict, err)
 			}
 			p.start(r)
-		case other.Kind == api.RunDrill && other.State != api.RunKept && !p.stopping(other) && other.At == r.At && other.KeepSeconds == r.KeepSeconds:
+		case other.Kind == api.RunDrill && other.State != api.RunKept && !p.stopping(other) && other.At == r.At && other.KeepSeconds == r.KeepSeconds && sameMachines(other, r):
 			id = other.ID
 		default:
 			return api.Advise(busy(other), "%s", stopAdvice(other))
@@ -57,14 +53,45 @@ func (s *Service) Drill(ctx context.Context, in api.DrillRequest, report func(ap
 	return s.follow(ctx, in.Plan, id, func(r *runRecord) bool { return isDone(r) || r.State == api.RunKept }, report)
 }
 
-func (s *Service) newDrill(p *plan) *runRecord {
+func sameMachines(a, b *runRecord) bool {
+	return !a.Partial && !b.Partial || slices.EqualFunc(a.Machines, b.Machines, func(a, b api.RunMachine) bool { return a.GroupID == b.GroupID && a.Off == b.Off })
+}
+
+var errAllOff = api.Advise(fmt.Errorf("%w: a failover would start none of these machines, because they are off or retired", api.ErrConflict),
+	"to boot a machine that is off in a drill, name it with --machine")
+
+// newDrill returns a drill of the selected machines that a failover would start, and of those that are selected by name. With an
+// error, the run is only good for a report.
+func (s *Service) newDrill(ctx context.Context, p *plan, groups groupSet, in api.DrillRequest) (*runRecord, error) {
 	r := s.newRun(p, api.RunDrill)
-	r.DrillSpace = p.Plan.DrillSpace
-	return r
+	r.At, r.KeepSeconds, r.DrillSpace = pointsText(in.PlanPoints), in.Keep.Seconds(), p.Plan.DrillSpace
+	selected, err := p.selected(groups, in.Selection)
+	byName, unknown := p.idsOf(groups, in.MachineNames())
+	if err := cmp.Or(err, unknown, s.checkHypervisors(p.only(selected))); err != nil {
+		return r, err
+	}
+	r.Partial = len(selected) < len(r.Machines)
+	r.Machines = slices.DeleteFunc(r.Machines, func(m api.RunMachine) bool { return !selected[m.GroupID] })
+	obstacle, err := s.choosePoints(ctx, p, r, groups, in.PlanPoints)
+	if err != nil {
+		return r, err
+	}
+	for m := range r.pending() {
+		if !byName[m.GroupID] {
+			s.decidePower(p, m, groups, in.PlanPoints)
+		}
+		if m.Off { // it keeps its point, for a failover to the drilled points
+			leaveOut(m, "A failover would leave it off.")
+		}
+	}
+	if !r.hasWork() {
+		return r, cmp.Or(obstacle, errAllOff)
+	}
+	return r, nil
 }
 
 // checkHypervisors refuses a run at a node that lacks one of the plan's hypervisors.
-func (s *Service) checkHypervisors(p *plan) error {
+func (s *Service) checkHypervisors(p *planRecord) error {
 	for _, m := range p.Plan.Machines {
 		if _, ok := s.proc.Config.Hypervisors[m.Hypervisor]; !ok {
 			return api.Advise(fmt.Errorf("%w: node %s has no hypervisor %s in its configuration", api.ErrConflict, s.node(), m.Hypervisor),
@@ -107,17 +134,20 @@ func (s *Service) startScheduled(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.store.update(ctx, name, func(p *plan) error {
+	_, err = s.updatePlan(ctx, name, groups, func(p *plan) error {
 		if !s.drillDue(p) {
 			return errNotDue
 		}
 		p.DrillsSince = s.proc.Clock.Now()
-		r := s.newDrill(p)
+		r, err := s.newDrill(ctx, p, groups, api.DrillRequest{})
+		if errors.Is(err, errAllOff) {
+			return nil
+		}
 		if slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return describe.HasLeft(groups[m.GroupID]) }) {
 			return nil // the real machines run here now, and the readiness check reports that
 		}
 		r.Scheduled = true
-		if err := cmp.Or(s.choosePoints(ctx, p, r, groups, api.PlanPoints{}), s.checkDrillSpace()); err != nil {
+		if err := cmp.Or(err, s.checkDrillSpace()); err != nil {
 			r.end(stop{api.ResultFailed, clip(err.Error())}, time.Now())
 		}
 		p.start(r)

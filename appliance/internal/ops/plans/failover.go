@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -16,118 +17,111 @@ import (
 
 // FailoverPlan implements admin.Runs.
 func (s *Service) FailoverPlan(ctx context.Context, in api.PlanFailoverRequest, report func(api.Progress)) (api.Run, error) {
-	_, groups, err := s.viewOne(ctx, in.Plan)
-	if err != nil {
-		return api.Run{}, err
-	}
-	var r *runRecord
-	_, err = s.store.update(ctx, in.Plan, func(p *plan) (err error) {
-		r, err = s.beginFailover(ctx, p, groups, in)
-		return err
-	})
-	if err != nil {
-		return api.Run{}, err
-	}
-	return s.follow(ctx, in.Plan, r.ID, isDone, report)
-}
-
-// beginFailover returns the run that serves the request, and starts or reopens it in p if that is needed.
-func (s *Service) beginFailover(ctx context.Context, p *plan, groups groupSet, in api.PlanFailoverRequest) (*runRecord, error) {
-	r, last := s.newRun(p, api.RunFailover), p.lastRecovery()
-	if last != nil && !last.unfinished() && !last.current(groups) {
-		last = nil
-	}
-	own := last != nil && last.Kind == api.RunFailover && last.Node == s.node()
-	repeats := own && (pointsText(in.PlanPoints) == "" || pointsText(in.PlanPoints) == last.At)
-	switch {
-	case repeats && last.unfinished():
-		return last, nil
-	case own && last.unfinished():
-		return nil, api.Advise(busy(last), "%s", api.Steps(api.Step("to follow it", "weir failover --plan "+shell.Word(p.name())), stopAdvice(last)))
-	case repeats:
-		if err := s.withdrawResults(ctx, last, groups, in.Force); err != nil {
-			return nil, err
-		}
-		if r = last; !r.reopen(p) {
-			return r, nil
-		}
-		r.Fenced = false // a group may have been skipped, or its disks may not have been ready
-	case last != nil && !in.Force && (last.State != api.RunWaiting || last.current(groups)):
-		return nil, api.Advise(fmt.Errorf("%w: %s %s on node %s may already have started the machines of plan %s", api.ErrConflict, last.Kind, last.ID, last.Node, p.name()),
-			"%s", api.Steps(api.Step("to see its report", "weir recovery report "+shell.Word(p.name())+" "+shell.Word(last.ID)),
-				"to start them again, make sure that they are off, remove their libvirt domains, and add --force"))
-	}
-	r.Force, r.SkipCompare, r.Dir = in.Force, in.SkipCompare, cmp.Or(in.Dir, r.Dir)
-	if err := cmp.Or(r.skip(in.Skip, groups), s.checkHypervisors(p)); err != nil {
-		return nil, err
-	}
-	if r != last {
-		if err := s.choosePoints(ctx, p, r, groups, in.PlanPoints); err != nil {
-			return nil, api.Advise(err, "%s", strings.TrimSpace(api.Steps(api.ProblemOf(err).Action, "nothing was fenced; to fail over without that group, add --skip GROUP")))
-		}
-		s.resumeLostRun(p, r, groups)
-	}
-	if err := s.checkFailover(ctx, r, groups); err != nil {
-		return nil, err
-	}
-	for _, other := range p.runs {
-		if other != r {
-			p.requestStop(other, endedBy(r), time.Now())
-		}
-	}
-	p.start(r)
-	return r, nil
-}
-
-// checkFailover refuses a failover before it ends a drill or fences a group.
-func (s *Service) checkFailover(ctx context.Context, r *runRecord, groups groupSet) error {
-	in, err := s.failoverRequest(ctx, r, groups)
-	if err != nil {
-		return err
-	}
-	if len(in.Groups) == 0 {
-		if len(r.Terms) > 0 {
-			return nil
-		}
-		return fmt.Errorf("%w: every group of the plan is skipped", api.ErrInvalid)
-	}
-	in.DryRun = true
-	list, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {})
-	if i := slices.IndexFunc(list, api.Failover.NeedsForce); i >= 0 && !r.Force {
-		return api.Advise(fmt.Errorf("%w: gateway %s is not known to be gone, so the machine of %s may still be running; nothing was fenced", api.ErrConflict, list[i].Gateway, list[i].Name),
-			"%s", api.Steps(api.Step("to move the machines without losing writes, run on the gateway", "weir migrate cutover --plan "+shell.Word(r.Plan)), "to fail over anyway, add --force"))
-	}
-	return err
-}
-
-// failoverRequest returns the request that fences the groups whose machines r has yet to start.
-func (s *Service) failoverRequest(ctx context.Context, r *runRecord, groups groupSet) (api.FailoverGroupsRequest, error) {
-	in := api.FailoverGroupsRequest{Force: r.Force, SkipCompare: r.SkipCompare, Instant: true, Dir: r.Dir, Points: map[string]string{}}
-	for _, m := range r.Machines {
-		if m.Phase != api.MachinePending || m.Domain != "" {
-			continue
-		}
-		in.Groups = append(in.Groups, m.GroupID)
-		if other := groups.replacement(groups[m.GroupID]); other != nil && !r.Force {
-			return in, api.Advise(fmt.Errorf("%w: %s was replaced by the new group %s, so the plan has only its outdated data", api.ErrConflict, m.Group, describe.GroupName(other)),
-				"set the plan again with the new group; or, to start from the outdated data, add --force")
-		}
-		if r.At == "" {
-			continue
-		}
-		var err error
-		if m.Point.Digest == "" { // it was skipped at first
-			err = api.Advise(fmt.Errorf("%w: no point was chosen for it", api.ErrConflict), "add --skip %s; then, to fail it over, run: weir failover %[1]s --at TIME", shell.Word(m.Group))
-		} else if groups[m.GroupID] == nil {
-			err = missingGroup(m.Group)
-		} else {
-			_, in.Points[m.GroupID], err = s.findPoint(ctx, m)
-		}
+	for {
+		_, groups, err := s.viewOne(ctx, in.Plan)
 		if err != nil {
-			return in, fmt.Errorf("group %s: %w", m.Group, err)
+			return api.Run{}, err
+		}
+		var a *attempt
+		_, err = s.updatePlan(ctx, in.Plan, groups, func(p *plan) (err error) {
+			if a, err = s.prepareFailover(ctx, p, groups, in); err != nil || a.joins {
+				return err
+			}
+			return a.begin()
+		})
+		if err != nil {
+			return api.Run{}, err
+		}
+		run, err := s.follow(ctx, in.Plan, a.run.ID, isDone, report)
+		if err != nil || !a.joins || run.Result == api.ResultCancelled || !a.wantsMore() {
+			return run, err
 		}
 	}
-	return in, nil
+}
+
+// begin starts or reopens the run in the plan, unless there is nothing to do. A refusal ends no drill and fences no group.
+func (a *attempt) begin() error {
+	r := a.run
+	switch {
+	case r.hasWork():
+	case a.obstacle != nil:
+		return api.Advise(a.obstacle, "%s", strings.TrimSpace(api.Steps(api.ProblemOf(a.obstacle).Action, "nothing was fenced")))
+	case succeeded(r.Result):
+		return nil
+	default: // the machines that had failed are left out, so the run gets a new result
+		r.State, r.Result, r.Error, r.Ended = api.RunRunning, "", "", time.Time{}
+	}
+	if err := a.checkForce(); err != nil {
+		return err
+	}
+	for _, other := range a.plan.runs {
+		if other != r {
+			a.plan.requestStop(other, endedBy(r), time.Now())
+		}
+	}
+	a.plan.start(r)
+	return nil
+}
+
+// failoverRequest returns the request that fences the groups whose machines r has yet to start. It blocks the machines that have no
+// usable point, and returns the first cause. After api.ErrUnavailable, the request is not valid.
+func (s *Service) failoverRequest(ctx context.Context, r *runRecord, groups groupSet) (in api.FailoverGroupsRequest, obstacle error) {
+	in = api.FailoverGroupsRequest{Force: r.Force, SkipCompare: r.SkipCompare, Instant: true, Dir: r.Dir, Points: map[string]string{}}
+	for m := range r.pending() {
+		var err error
+		switch other := groups.replacement(groups[m.GroupID]); {
+		case m.Domain != "":
+			continue
+		case groups[m.GroupID] == nil:
+			err = missingGroup(m.Group)
+		case other != nil && !r.Force:
+			err = api.Advise(fmt.Errorf("%w: %s was replaced by the new group %s, so the plan has only its outdated data", api.ErrConflict, m.Group, describe.GroupName(other)),
+				"set the plan again with the new group; or, to start from the outdated data, add --force")
+		case r.At == "":
+		case m.Point.Digest == "": // it was left out at first, and the newest point may be the damaged one
+			err = api.Advise(fmt.Errorf("%w: no point was chosen for it", api.ErrConflict),
+				"select it with --machine %s, and add --at TIME unless its newest point is good", shell.Word(describe.GroupName(groups[m.GroupID])))
+		default:
+			_, in.Points[m.GroupID], err = s.findPoint(ctx, *m)
+		}
+		switch {
+		case errors.Is(err, api.ErrUnavailable):
+			return in, err
+		case err != nil:
+			obstacle = cmp.Or(obstacle, block(m, err))
+		default:
+			in.Groups = append(in.Groups, m.GroupID)
+		}
+	}
+	return limitedTo(in, in.Groups), obstacle
+}
+
+// limitedTo returns the request for only the groups with the IDs.
+func limitedTo(in api.FailoverGroupsRequest, ids []string) api.FailoverGroupsRequest {
+	in.Groups, in.Points = ids, maps.Clone(in.Points)
+	maps.DeleteFunc(in.Points, func(id, _ string) bool { return !slices.Contains(ids, id) })
+	return in
+}
+
+// failOver fences the groups together. If one of them makes the request fail before the fence, it fails them over one by one, unless a
+// gateway has returned.
+func (w *worker) failOver(ctx context.Context, in api.FailoverGroupsRequest) error {
+	defer w.report(api.Progress{})
+	_, failure := w.failovers.FailoverGroups(ctx, in, w.report)
+	if failure == nil || len(in.Groups) == 1 || errors.Is(failure, api.ErrUnavailable) {
+		return failure
+	}
+	groups, err := w.groups(ctx)
+	left := slices.DeleteFunc(slices.Clone(in.Groups), func(id string) bool { return isAway(groups[id], w.node()) })
+	if err != nil || len(left) == 0 || !in.Force && slices.ContainsFunc(left, func(id string) bool { return !isGone(groups[id]) }) {
+		return failure
+	}
+	var errs []error
+	for _, id := range in.Groups {
+		_, err := w.failovers.FailoverGroups(ctx, limitedTo(in, []string{id}), w.report)
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
 // fence fences all groups of a failover and readies their disks. A group for which that fails becomes a failed machine. An error means
@@ -144,9 +138,8 @@ func (w *worker) fence(ctx context.Context) error {
 		return m.Phase == api.MachinePending && describe.HasLeft(g) && cmp.Or(g.GetMachine().GetLive().GetNode(), w.node()) == w.node()
 	})
 	in, failure := w.failoverRequest(ctx, r, groups)
-	if failure == nil && len(in.Groups) > 0 {
-		_, failure = w.failovers.FailoverGroups(ctx, in, w.report)
-		w.report(api.Progress{})
+	if !errors.Is(failure, api.ErrUnavailable) && len(in.Groups) > 0 {
+		failure = w.failOver(ctx, in)
 	}
 	if ctx.Err() != nil || errors.Is(failure, api.ErrUnavailable) {
 		return cmp.Or(failure, ctx.Err())
@@ -159,12 +152,11 @@ func (w *worker) fence(ctx context.Context) error {
 		return err
 	}
 	r.recordTerms(groups)
-	ready := 0
 	for _, id := range in.Groups {
 		m := machineOf(r, id)
 		i := slices.IndexFunc(list, func(f api.Failover) bool { return f.ID == id && f.State == api.FailoverDone })
 		if i >= 0 && (r.At == "" || list[i].Point.Digest == m.Point.Digest) {
-			m.Point, ready = list[i].Point, ready+1
+			m.Point = list[i].Point
 		} else {
 			m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultFailed, "Its group could not be failed over."
 		}
@@ -173,7 +165,7 @@ func (w *worker) fence(ctx context.Context) error {
 	if failure != nil {
 		p := api.ProblemOf(failure)
 		r.Error = clip(strings.TrimSpace(api.Steps(p.Detail, p.Action)))
-		if ready == 0 {
+		if !r.hasWork() {
 			r.end(stop{api.ResultFailed, r.Error}, time.Now())
 		}
 	}

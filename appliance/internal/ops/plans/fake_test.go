@@ -46,7 +46,8 @@ type fakeSite struct {
 	clones       []api.Clone
 	failedOver   []api.Failover
 	failoverErr  error
-	chosenErr    error // of a failover to chosen points
+	chosenErr    error  // of a failover to chosen points
+	broken       string // ID of a group that makes every failover with it fail
 	space        reserve.Space
 	lost         api.VolumeRanges
 	hostProblems []string
@@ -179,7 +180,9 @@ func (s *fakeSite) finish(result string) {
 	run := w.record.Run
 	run.State, run.Result = api.RunCleaning, result
 	for i := range run.Machines {
-		if m := &run.Machines[i]; m.Result == "" {
+		if m := &run.Machines[i]; m.Result == "" && m.Off {
+			m.Phase, m.Result, m.Domain = api.MachineDone, api.ResultDefined, m.Group
+		} else if m.Result == "" {
 			m.Phase, m.Result, m.Domain, m.Started = api.MachineDone, result, m.Group, time.Now()
 		}
 	}
@@ -287,6 +290,9 @@ func (s *fakeSite) DeleteClone(_ context.Context, name string, _ bool) error {
 func (s *fakeSite) Failovers(context.Context) ([]api.Failover, error) { return s.failedOver, nil }
 
 func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, _ func(api.Progress)) (list []api.Failover, _ error) {
+	if slices.Contains(in.Groups, s.broken) {
+		return nil, errInjected
+	}
 	if len(in.Points) > 0 && s.chosenErr != nil {
 		return nil, s.chosenErr
 	}
@@ -317,6 +323,10 @@ func (s *fakeSite) At(context.Context, *rpc.PointInfo) (api.Machine, error) {
 
 func (s *fakeSite) Check(context.Context, api.RecoveryPlan, map[string]api.MachineDefinition) api.Readiness {
 	return api.Readiness{Problems: s.hostProblems}
+}
+
+func (s *fakeSite) CheckNetworks(context.Context, api.RecoveryPlan, map[string]api.MachineDefinition) []string {
+	return s.hostProblems
 }
 
 func (s *fakeSite) LostRanges(context.Context, *rpc.PointInfo) (api.VolumeRanges, error) {

@@ -40,6 +40,11 @@ func inUse(g *rpc.GroupStatus) bool {
 	return !describe.HasLeft(g) && !g.GetContact().GetPolicy().GetRetired()
 }
 
+// isGone reports whether the gateway of a group is known not to work.
+func isGone(g *rpc.GroupStatus) bool {
+	return !api.Failover{Contact: g.GetContact().GetState()}.NeedsForce()
+}
+
 // byName returns the ID for each GATEWAY/GROUP. Of several groups with one name, it prefers the one in use, and then the newer point.
 func (set groupSet) byName() map[string]string {
 	ids := map[string]string{}
@@ -74,11 +79,11 @@ func (set groupSet) aliases(earlier map[string]string) map[string]string {
 	return ids
 }
 
-// unplanned returns the sorted names of the groups in use that are in none of the plans. gateway may be empty.
+// unplanned returns the sorted names of the groups in use that are in none of the plans, and need one. gateway may be empty.
 func (set groupSet) unplanned(plans []*plan, gateway string) (names []string) {
-	planned := planOfGroups(plans)
+	planned, excluded := planOfGroups(plans), claimsOf(plans).excluded
 	for id, g := range set {
-		if planned[id] == "" && inUse(g) && (gateway == "" || gateway == g.GetGatewayName()) {
+		if planned[id] == "" && !excluded[id] && !isRetired(g) && inUse(g) && (gateway == "" || gateway == g.GetGatewayName()) {
 			names = append(names, describe.GroupName(g))
 		}
 	}

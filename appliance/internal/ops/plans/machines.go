@@ -3,13 +3,11 @@ package plans
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/judge"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -36,7 +34,7 @@ func (set groupSet) replacement(g *rpc.GroupStatus) *rpc.GroupStatus {
 func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now time.Time) []string {
 	var f findings
 	var gateways []string
-	for _, m := range p.Plan.Machines {
+	for _, m := range p.members() {
 		g := groups[p.GroupIDs[m.Group]]
 		if g == nil {
 			continue
@@ -79,7 +77,7 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 		g := groups[m.GroupID]
 		seen := g.GetMachine().GetLive()
 		id, err := rpc.ToGroup(g.GetGroup())
-		if err != nil || m.Started.IsZero() || r.Terms[m.GroupID] != leftAt(g) || seen.GetNode() != s.node() || seen.GetRun() == r.ID && !ending || !startedFrom(g, m) {
+		if err != nil || !hasDomain(m) || r.Terms[m.GroupID] != leftAt(g) || seen.GetNode() != s.node() || seen.GetRun() == r.ID && !ending || !startedFrom(g, m) {
 			continue
 		}
 		_, err = s.cluster.ChangeMachine(ctx, id, func(record *rpc.MachineRecord) error {
@@ -88,7 +86,7 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 				if s.proc.Config.Hypervisors[m.Hypervisor].Libvirt == virt.SystemURI { // gateways read the record, and must learn no address
 					live.Libvirt = virt.SystemURI
 				}
-				live.Running = live.Running || succeeded(m.Result)
+				live.Running = live.Running || succeeded(m.Result) && !m.Off
 			}
 			return nil
 		})
@@ -99,9 +97,11 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 	}
 }
 
+func hasDomain(m api.RunMachine) bool { return !m.Started.IsZero() || m.Result == api.ResultDefined }
+
 func countStarted(run api.Run) (n int) {
 	for _, m := range run.Machines {
-		if !m.Started.IsZero() {
+		if hasDomain(m) {
 			n++
 		}
 	}
@@ -128,27 +128,4 @@ func (s *Service) resumeLostRun(p *plan, r *runRecord, groups groupSet) {
 			r.recordTerms(groups)
 		}
 	}
-}
-
-// withdrawResults takes the success from the machines of a finished failover that have to be started again: those that are off, and
-// those that have returned to a site that is lost once more.
-func (s *Service) withdrawResults(ctx context.Context, r *runRecord, groups groupSet, force bool) error {
-	off := s.hypervisors.NotRunning(ctx, r.Run)
-	for i := range r.Machines {
-		m := &r.Machines[i]
-		switch g := groups[m.GroupID]; {
-		case !succeeded(m.Result):
-		case r.Terms[m.GroupID] == leftAt(g) && slices.Contains(off, m.GroupID):
-			if err := s.gate.Check(gate.Op{Kind: gate.StartAtStandby, Subject: m.GroupID}); err != nil && !force {
-				return err
-			}
-			if m.Result = api.ResultFailed; !slices.Contains(r.Restarted, m.GroupID) {
-				r.Restarted = append(r.Restarted, m.GroupID)
-			}
-		case describe.HasProtector(g) && g.GetMachine().GetLive() == nil && (force || g.GetContact().GetState() != api.GatewayHeard):
-			*m = api.RunMachine{PlanMachine: m.PlanMachine, GroupID: m.GroupID, Phase: api.MachineDone}
-			r.Restarted = slices.DeleteFunc(r.Restarted, func(id string) bool { return id == m.GroupID })
-		}
-	}
-	return nil
 }

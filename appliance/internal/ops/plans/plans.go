@@ -12,13 +12,12 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config/timetable"
 	"github.com/weirstor/weir/appliance/internal/describe"
-	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/appliance/recovery/recoveryplan"
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/target/shell"
 )
 
-// view returns the current plans, which the caller must not modify, and the cluster's groups.
+// view returns the current plans with their present members, which the caller must not modify, and the cluster's groups.
 func (s *Service) view(ctx context.Context) ([]*plan, groupSet, error) {
 	if err := s.up(); err != nil {
 		return nil, nil, err
@@ -28,7 +27,7 @@ func (s *Service) view(ctx context.Context) ([]*plan, groupSet, error) {
 		return nil, nil, err
 	}
 	groups, err := s.groups(ctx)
-	return all, groups, err
+	return resolved(all, groups), groups, err
 }
 
 // viewOne is view for one plan.
@@ -79,7 +78,7 @@ func (s *Service) Summaries() (out []api.PlanSummary) {
 	}
 	all, _ := s.store.cached() // every other call reports a record that cannot be decoded
 	groups := groupsOf(s.cluster.CachedStatus())
-	for _, p := range all {
+	for _, p := range resolved(all, groups) {
 		out = append(out, s.summary(p, groups))
 	}
 	return out
@@ -89,6 +88,10 @@ func (s *Service) Summaries() (out []api.PlanSummary) {
 func (s *Service) summary(p *plan, groups groupSet) api.PlanSummary {
 	now := s.proc.Clock.Now()
 	out := p.summary(now)
+	for i, g := range out.Groups {
+		out.Groups[i].Host = describe.HomeGateway(groups[g.ID])
+	}
+	out.CheckProblems = len(out.Readiness.Problems)
 	out.Readiness.Problems = slices.Concat(out.Readiness.Problems, p.currentProblems(s.cluster.CachedStatus(), groups, now))
 	return out
 }
@@ -96,7 +99,7 @@ func (s *Service) summary(p *plan, groups groupSet) api.PlanSummary {
 func (s *Service) status(p *plan, groups groupSet) api.PlanStatus {
 	now := s.proc.Clock.Now()
 	out := api.PlanStatus{PlanSummary: s.summary(p, groups), Plan: p.Plan, Source: p.Source, Changed: p.Changed, Loss: api.Loss{Known: true}}
-	for _, id := range p.GroupIDs {
+	for id := range p.memberIDs() {
 		var loss api.Loss
 		if g := groups[id]; g != nil {
 			loss = describe.Loss(describe.Group(g, now))
@@ -111,7 +114,7 @@ func (s *Service) status(p *plan, groups groupSet) api.PlanStatus {
 
 func (p *plan) summary(now time.Time) api.PlanSummary {
 	drill, passed := p.lastDrill(), p.lastPassed()
-	out := api.PlanSummary{Name: p.name(), Node: p.Node, Readiness: p.Readiness,
+	out := api.PlanSummary{Name: p.name(), Node: p.Node, Readiness: p.Readiness, Excluded: slices.Sorted(maps.Values(p.ExcludedIDs)),
 		Active: summaryOf(p.newest((*runRecord).unfinished)), LastDrill: summaryOf(drill), LastPassed: summaryOf(passed)}
 	if checked := p.Readiness.Checked; now.Sub(checked) > checkStale {
 		out.Readiness.Problems = append(slices.Clip(p.Readiness.Problems), fmt.Sprintf("Node %s has not checked the plan since %s. If that node is gone, set the plan again on another node.",
@@ -122,8 +125,14 @@ func (p *plan) summary(now time.Time) api.PlanSummary {
 	}
 	for _, m := range p.Plan.Machines {
 		g := api.PlanGroup{Name: m.Group, ID: p.GroupIDs[m.Group]}
-		if m := machineOf(drill, g.ID); m != nil {
-			g.LastDrill, g.Drilled = cmp.Or(m.Result, api.ResultSkipped), drill.Started
+		g.Unchecked = slices.Contains(p.unchecked, g.ID)
+		if r := p.newest(func(r *runRecord) bool { return isDrillWithResult(r) && machineOf(r, g.ID) != nil }); r != nil {
+			g.LastDrill, g.Drilled = cmp.Or(machineOf(r, g.ID).Result, api.ResultSkipped), r.Started
+		}
+		for _, r := range slices.Backward(p.runs) {
+			if m := machineOf(r, g.ID); r.Kind == api.RunFailover && m != nil && (m.Result != api.ResultSkipped || g.LastFailover == "") {
+				g.LastFailover = m.Result
+			}
 		}
 		if m := machineOf(passed, g.ID); m != nil {
 			g.Passed = m.Point
@@ -160,31 +169,6 @@ func machineOf(r *runRecord, groupID string) *api.RunMachine {
 	return nil
 }
 
-// DraftPlan implements admin.Plans.
-func (s *Service) DraftPlan(ctx context.Context, name, gateway string) (api.PlanSet, error) {
-	if err := recoveryplan.CheckName(name); err != nil {
-		return api.PlanSet{}, fmt.Errorf("%w: %w", api.ErrInvalid, err)
-	}
-	all, groups, err := s.view(ctx)
-	if err != nil {
-		return api.PlanSet{}, err
-	}
-	names := groups.unplanned(slices.DeleteFunc(slices.Clone(all), func(p *plan) bool { return p.name() == name }), gateway)
-	if len(names) == 0 {
-		return api.PlanSet{}, api.Advise(fmt.Errorf("%w: %s has no group with a recovery point that is not in another plan", api.ErrNotFound, cmp.Or(gateway, "the cluster")),
-			"%s", api.Step("to list the plans, and the groups that are in none", "weir recovery list"))
-	}
-	var networks []string
-	ids := groups.byName()
-	for _, group := range names {
-		m, _ := s.newestMachine(ctx, groups[ids[group]]) // the readiness check reports an error
-		networks = append(networks, planrun.Networks(m.Definition)...)
-	}
-	slices.Sort(networks)
-	hypervisor := cmp.Or(slices.Sorted(maps.Keys(s.proc.Config.Hypervisors))...)
-	return api.PlanSet{Source: recoveryplan.Draft(name, hypervisor, slices.Compact(networks), names)}, nil
-}
-
 // SetPlan implements admin.Plans.
 func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api.PlanStatus, error) {
 	s.setting.Lock()
@@ -193,10 +177,14 @@ func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
+	if in.Source == "" && in.Plan != nil {
+		in.Source = recoveryplan.Format(*in.Plan)
+	}
 	next, err := s.parse(name, in.Source, all, groups)
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
+	next.Basis = s.basis(ctx, &next, groups, nicCache{})
 	if next.Readiness, err = s.checkReadiness(ctx, &next, groups); err != nil {
 		return api.PlanStatus{}, err
 	}
@@ -222,12 +210,26 @@ func (s *Service) SetPlan(ctx context.Context, name string, in api.PlanSet) (api
 
 // parse reads a plan file for this node.
 func (s *Service) parse(name, source string, all []*plan, groups groupSet) (planRecord, error) {
-	ids, planned := groups.aliases(cmp.Or(named(all, name), &plan{}).GroupIDs), planOfGroups(all)
-	site := recoveryplan.Site{Groups: slices.Sorted(maps.Keys(ids)), IDs: ids, Planned: map[string]string{},
+	earlier, claimed := cmp.Or(named(all, name), &plan{}), claimsOf(all)
+	ids := groups.aliases(earlier.GroupIDs)
+	for group, id := range earlier.GroupIDs { // the file stays valid after a machine was retired and purged
+		if slices.Contains(earlier.Retired, id) {
+			ids[group] = cmp.Or(ids[group], id)
+		}
+	}
+	for group, id := range earlier.ExcludedIDs {
+		ids[group] = cmp.Or(ids[group], id)
+	}
+	site := recoveryplan.Site{Groups: slices.Sorted(maps.Keys(ids)), IDs: ids, Planned: map[string]string{}, Others: claimed.others,
 		Hypervisors: slices.Sorted(maps.Keys(s.proc.Config.Hypervisors)), Hooks: slices.Sorted(maps.Keys(s.proc.Config.CheckHooks))}
 	for group, id := range ids {
-		site.Planned[group] = planned[id]
+		site.Planned[group] = claimed.named[id]
 	}
+	for _, g := range groups {
+		site.Hosts = append(site.Hosts, describe.HomeGateway(g))
+	}
+	slices.Sort(site.Hosts)
+	site.Hosts = slices.Compact(site.Hosts)
 	parsed, err := recoveryplan.Parse([]byte(source), site)
 	if err == nil && parsed.Name != name {
 		err = fmt.Errorf("the file is that of plan %s, not %s", parsed.Name, name)
@@ -239,11 +241,16 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 		}
 		return planRecord{}, api.At("source", api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s; correct the file and set it again", outcome))
 	}
-	record := planRecord{Plan: parsed, Source: source, Node: s.node(), GroupIDs: map[string]string{}}
+	record := planRecord{Plan: parsed, Source: source, Node: s.node(), GroupIDs: map[string]string{}, ExcludedIDs: map[string]string{}, Retired: earlier.Retired}
 	for _, m := range parsed.Machines {
 		record.GroupIDs[m.Group] = ids[m.Group]
 	}
-	return record, nil
+	for _, group := range parsed.Exclude {
+		record.ExcludedIDs[group] = ids[group]
+	}
+	p := &plan{planRecord: record, runs: earlier.runs}
+	p.resolve(claimsOf(append(without(all, name), p)), groups)
+	return p.planRecord, nil
 }
 
 // DeletePlan implements admin.Plans.

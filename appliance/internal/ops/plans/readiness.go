@@ -19,7 +19,6 @@ import (
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
-	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -28,7 +27,7 @@ const (
 	recheckEvery = 5 * time.Minute // for a plan that is not ready, so that its alert ends soon after a repair
 	checkStale   = 3 * checkEvery
 	checkTimeout = 2 * time.Minute
-	maintainPoll = 10 * time.Second
+	maintainPoll = 5 * time.Second
 	findingsMax  = 32 // problems of a plan, and likewise warnings
 )
 
@@ -38,53 +37,19 @@ func (s *Service) CheckPlan(ctx context.Context, name string) (api.PlanStatus, e
 	if err != nil {
 		return api.PlanStatus{}, err
 	}
+	basis := s.basis(ctx, &p.planRecord, groups, nicCache{})
 	found, err := s.checkReadiness(ctx, &p.planRecord, groups)
 	if err == nil && p.Node == s.node() {
-		_, err = s.store.update(ctx, name, func(now *plan) error {
+		_, err = s.updatePlan(ctx, name, groups, func(now *plan) error {
 			if now.Changed.Equal(p.Changed) {
-				now.Readiness = found
+				now.Readiness, now.Basis = found, basis
 			}
 			return nil
 		})
 	}
 	checked := *p
-	checked.Readiness = found
+	checked.Readiness, checked.unchecked = found, nil
 	return s.status(&checked, groups), err
-}
-
-// maintain checks the readiness of this node's plans and removes what no run needs any more, until ctx ends.
-func (s *Service) maintain(ctx context.Context) {
-	var tidied time.Time
-	wasAway := map[string]int{} // by plan, as of its last check
-	for backoff.Sleep(ctx, maintainPoll) == nil {
-		all, _ := s.store.cached()
-		groups := groupsOf(s.cluster.CachedStatus())
-		for _, p := range all {
-			if r := p.lastRecovery(); r != nil && r.Node == s.node() {
-				s.recordDomains(ctx, r, groups, false)
-			}
-			every, away := checkEvery, p.countAway(groups)
-			if away != wasAway[p.name()] {
-				every = 0
-			} else if !p.Readiness.Ready() {
-				every = recheckEvery
-			}
-			// A drill's machines use the memory that the check would look for.
-			drilling := p.newest(func(r *runRecord) bool { return r.Kind == api.RunDrill && r.unfinished() }) != nil
-			if age := s.proc.Clock.Now().Sub(p.Readiness.Checked).Abs(); p.Node != s.node() || age < every || drilling && age < checkStale-checkEvery {
-				continue
-			}
-			if _, err := s.CheckPlan(ctx, p.name()); err != nil && ctx.Err() == nil {
-				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "error", err)
-				continue
-			}
-			wasAway[p.name()] = away
-		}
-		if time.Since(tidied) > checkEvery && s.cluster.LocalPlans().Version() > 0 {
-			tidied = time.Now()
-			s.tidy(ctx)
-		}
-	}
 }
 
 // countAway returns the number of the plan's machines that have left their home.
@@ -105,6 +70,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	if err != nil {
 		return api.Readiness{}, err
 	}
+	p = p.only(p.memberIDs())
 	machines, errs := make([]api.Machine, len(p.Plan.Machines)), make([]error, len(p.Plan.Machines))
 	daemon.InParallel(len(machines), func(i int) {
 		if g := groups[p.GroupIDs[p.Plan.Machines[i].Group]]; g != nil {
@@ -135,18 +101,31 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		f.checkChecks(m, s.proc.Config.CheckHooks)
 	}
 	s.checkNode(&f, p.Plan)
-	if len(f.Problems) == 0 && p.countAway(groups) == 0 {
+	if len(f.Problems) == 0 {
 		s.tryFailovers(limited, &f, p, groups)
 	}
-	toStart := p.Plan // the domain of a machine that has left is not an obstacle, but the machine itself
-	toStart.Machines = slices.DeleteFunc(slices.Clone(toStart.Machines), func(m api.PlanMachine) bool { return isAway(groups[p.GroupIDs[m.Group]], s.node()) })
-	hosts := s.hypervisors.Check(limited, toStart, definitions)
+	hosts := s.hypervisors.Check(limited, s.toStart(p, groups), definitions)
 	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
+}
+
+// toStart returns the plan with the machines that a failover would define now. Those that would stay off have api.StartNever.
+func (s *Service) toStart(p *planRecord, groups groupSet) api.RecoveryPlan {
+	out := p.Plan // the domain of a machine that has left is not an obstacle, but the machine itself
+	out.Machines = slices.DeleteFunc(p.members(), func(m api.PlanMachine) bool { return isAway(groups[p.GroupIDs[m.Group]], s.node()) })
+	for i, m := range out.Machines {
+		if off, _ := groups.staysOff(m, groups[p.GroupIDs[m.Group]], time.Time{}, s.proc.Clock.Now()); off {
+			out.Machines[i].Start = api.StartNever
+		}
+	}
+	return out
 }
 
 // tryFailovers makes dry runs of a plain failover, and of one to a chosen point, which needs a new disk for every volume.
 func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, groups groupSet) {
 	in := api.FailoverGroupsRequest{Groups: slices.Collect(maps.Values(p.GroupIDs)), Instant: true, DryRun: true, Points: map[string]string{}}
+	if in.Groups = slices.DeleteFunc(in.Groups, func(id string) bool { return isAway(groups[id], s.node()) }); len(in.Groups) == 0 {
+		return
+	}
 	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); err != nil {
 		report := f.warn
 		if errors.Is(err, target.ErrNoSpace) {

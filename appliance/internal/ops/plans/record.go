@@ -30,6 +30,10 @@ type planRecord struct {
 	DrillsSince time.Time       `json:"drills_since"` // the schedule has been served up to this time
 	Starts      uint64          `json:"starts"`       // counts the runs that were started or reopened
 	Stops       map[string]stop `json:"stops,omitempty"`
+
+	ExcludedIDs map[string]string `json:"excluded_ids,omitempty"` // by the name in Plan.Exclude
+	Retired     []string          `json:"retired,omitempty"`      // IDs of named groups; remembered for the time after they are purged
+	Basis       string            `json:"basis,omitempty"`        // the result of Service.basis for Readiness
 }
 
 // stop is a request to end the run with a given ID.
@@ -62,7 +66,8 @@ type plan struct {
 	planRecord
 	runs []*runRecord
 
-	changed []*runRecord // the runs that store.update writes
+	changed   []*runRecord // the runs that store.update writes
+	unchecked []string     // IDs of the groups that resolve has added to the stored ones
 }
 
 // decodePlan returns nil if there is no such plan.
@@ -119,10 +124,13 @@ func (p *plan) active(node string) *runRecord {
 	return p.newest(func(r *runRecord) bool { return r.unfinished() && (r.Node == node || !p.stopping(r)) })
 }
 
+func isDrillWithResult(r *runRecord) bool {
+	return r.Kind == api.RunDrill && r.Result != "" && r.Result != api.ResultCancelled
+}
+
+// lastDrill ignores the drills of a selection, whose success must not hide the failure of another machine.
 func (p *plan) lastDrill() *runRecord {
-	return p.newest(func(r *runRecord) bool {
-		return r.Kind == api.RunDrill && r.Result != "" && r.Result != api.ResultCancelled
-	})
+	return p.newest(func(r *runRecord) bool { return isDrillWithResult(r) && !r.Partial })
 }
 
 // lastRecovery returns the newest failover or move that was not abandoned before the fence.
@@ -133,7 +141,7 @@ func (p *plan) lastRecovery() *runRecord {
 // lastPassed returns the passed drill with the newest points. A later drill of older points does not replace it.
 func (p *plan) lastPassed() (best *runRecord) {
 	for _, r := range p.runs {
-		if r.Kind == api.RunDrill && r.Result == api.ResultPassed && (best == nil || newestPoint(r).After(newestPoint(best))) {
+		if r.Kind == api.RunDrill && r.Result == api.ResultPassed && !r.Partial && (best == nil || newestPoint(r).After(newestPoint(best))) {
 			best = r
 		}
 	}
@@ -185,6 +193,9 @@ func (r *runRecord) end(why stop, now time.Time) {
 // prune drops the oldest reports that exceed the limits, and the stop requests that have been served. size returns a run's bytes.
 func (p *plan) prune(size func(*runRecord) int) {
 	needed := []*runRecord{p.lastDrill(), p.lastPassed(), p.lastRecovery()}
+	for _, id := range p.GroupIDs { // the run by which a machine has last left is needed to start it again
+		needed = append(needed, p.newest(func(r *runRecord) bool { return r.Terms[id] != 0 }))
+	}
 	count, bytes := 0, 0
 	p.runs = slices.DeleteFunc(p.runs, func(r *runRecord) bool {
 		count, bytes = count+1, bytes+size(r)

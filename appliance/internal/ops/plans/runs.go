@@ -1,48 +1,97 @@
 package plans
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
 )
 
 // newRun returns a run of the plan at this node. Its machines have no points yet.
 func (s *Service) newRun(p *plan, kind string) *runRecord {
-	r := &runRecord{Run: api.Run{Networks: p.Plan.Networks, RunSummary: api.RunSummary{Plan: p.name(), Kind: kind, Node: s.node(),
+	r := &runRecord{Run: api.Run{Networks: p.Plan.Networks, SameNetworks: p.Plan.SameNetworks, RunSummary: api.RunSummary{Plan: p.name(), Kind: kind, Node: s.node(),
 		State: api.RunRunning, Started: time.Now(), ObjectiveSeconds: p.Plan.ObjectiveSeconds}}}
 	id := ident.NewUUID()
 	r.ID = fmt.Sprintf("%x", id[len(id)-4:])
-	for _, m := range p.Plan.Machines {
-		r.Machines = append(r.Machines, api.RunMachine{PlanMachine: m, GroupID: p.GroupIDs[m.Group], Phase: api.MachinePending})
-	}
+	r.addMembers(p)
 	return r
 }
 
-// choosePoints gives each machine of r that is not skipped the point that in selects.
-func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, groups groupSet, in api.PlanPoints) error {
+// addMembers adds the machines of the plan that r lacks.
+func (r *runRecord) addMembers(p *plan) {
+	for _, m := range p.members() {
+		id := p.GroupIDs[m.Group]
+		if machineOf(r, id) != nil {
+			continue
+		}
+		if slices.ContainsFunc(r.Machines, func(other api.RunMachine) bool { return other.Group == m.Group }) {
+			m.Group = id // it has taken the name of an earlier machine
+		}
+		r.Machines = append(r.Machines, api.RunMachine{PlanMachine: m, GroupID: id, Phase: api.MachinePending})
+	}
+}
+
+// pending yields the machines that r has not begun to start.
+func (r *runRecord) pending() iter.Seq[*api.RunMachine] {
+	return func(yield func(*api.RunMachine) bool) {
+		for i := range r.Machines {
+			if m := &r.Machines[i]; m.Phase == api.MachinePending && !yield(m) {
+				return
+			}
+		}
+	}
+}
+
+// hasWork reports whether a machine of r has no result yet.
+func (r *runRecord) hasWork() bool {
+	return slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return m.Result == "" })
+}
+
+// The explanations of machines that a request leaves out.
+const (
+	notSelected   = "It was not selected."
+	skippedByFlag = "It was left out with --skip."
+)
+
+func leaveOut(m *api.RunMachine, why string) {
+	m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultSkipped, why
+}
+
+// block fails a machine that cannot proceed, and returns the cause with the machine's name.
+func block(m *api.RunMachine, cause error) error {
+	m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultFailed, clip("It cannot be started: "+firstCause(cause)+".")
+	return fmt.Errorf("group %s: %w", m.Group, cause)
+}
+
+// choosePoints gives the pending machines of r the points that in selects, unless r has already fenced them. It blocks a machine that
+// has no such point, and returns the first such cause as obstacle.
+func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, groups groupSet, in api.PlanPoints) (obstacle, _ error) {
 	passed := p.lastPassed()
 	switch {
 	case in.Drilled && (in.At != "" || !in.Time.IsZero()):
-		return fmt.Errorf("%w: ask either for the drilled points or for a time", api.ErrInvalid)
+		return nil, fmt.Errorf("%w: ask either for the drilled points or for a time", api.ErrInvalid)
 	case in.Drilled && passed == nil:
-		return fmt.Errorf("%w: no drill of plan %s has passed", api.ErrNotFound, p.name())
+		return nil, fmt.Errorf("%w: no drill of plan %s has passed", api.ErrNotFound, p.name())
 	}
-	r.At = pointsText(in)
-	errs := make([]error, len(r.Machines))
+	machines := slices.Collect(r.pending())
+	errs := make([]error, len(machines))
 	daemon.InParallel(len(errs), func(i int) {
-		m := &r.Machines[i]
+		m := machines[i]
 		switch g, drilled := groups[m.GroupID], machineOf(passed, m.GroupID); {
-		case m.Result == api.ResultSkipped:
+		case m.Point.Digest != "" && (m.Domain != "" || r.Terms[m.GroupID] == leftAt(g)):
 		case g == nil:
 			errs[i] = missingGroup(m.Group)
-		case in.Drilled && drilled == nil:
+		case in.Drilled && (drilled == nil || drilled.Point.Digest == ""):
 			errs[i] = fmt.Errorf("%w: it was not part of drill %s", api.ErrNotFound, passed.ID)
 		case in.Drilled:
 			m.Point = drilled.Point
@@ -51,11 +100,13 @@ func (s *Service) choosePoints(ctx context.Context, p *plan, r *runRecord, group
 		}
 	})
 	for i, err := range errs {
-		if err != nil {
-			return fmt.Errorf("group %s: %w", r.Machines[i].Group, err)
+		if errors.Is(err, api.ErrNotFound) {
+			obstacle = cmp.Or(obstacle, block(machines[i], err))
+		} else if err != nil {
+			return nil, fmt.Errorf("group %s: %w", machines[i].Group, err)
 		}
 	}
-	return nil
+	return obstacle, nil
 }
 
 // pointsText returns the value of api.Run.At for a request.
@@ -75,39 +126,72 @@ func (r *runRecord) skip(names []string, groups groupSet) error {
 	for _, name := range names {
 		i := slices.IndexFunc(r.Machines, func(m api.RunMachine) bool { return m.Group == name || m.GroupID == ids[name] })
 		if i < 0 {
-			return api.Advise(fmt.Errorf("%w: group %q in plan %s", api.ErrNotFound, name, r.Plan), "give the machine's name, or the group as the plan names it")
+			return notInPlan(name, r.Plan)
 		}
 		if m := &r.Machines[i]; !succeeded(m.Result) {
-			m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultSkipped, "It was left out with --skip."
+			leaveOut(m, skippedByFlag)
 		}
 	}
 	return nil
 }
 
-func succeeded(result string) bool { return result == api.ResultPassed || result == api.ResultStarted }
+func succeeded(result string) bool {
+	return result == api.ResultPassed || result == api.ResultStarted || result == api.ResultDefined
+}
 
 // reopen prepares a finished failover or move for another attempt at the machines that have not succeeded, with the plan as it is now.
 // It reports false if there is nothing left to do.
 func (r *runRecord) reopen(p *plan) bool {
-	if !slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return !succeeded(m.Result) }) {
+	ids := map[string]bool{}
+	for _, m := range r.Machines {
+		ids[m.GroupID] = true
+	}
+	return r.reopenOnly(p, ids)
+}
+
+// reopenOnly is reopen for the groups with the IDs.
+func (r *runRecord) reopenOnly(p *plan, ids map[string]bool) bool {
+	if !slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return ids[m.GroupID] && !succeeded(m.Result) }) {
 		return false
 	}
-	r.State, r.Result, r.Error, r.Ended, r.Networks = api.RunRunning, "", "", time.Time{}, p.Plan.Networks
+	r.State, r.Result, r.Error, r.Ended = api.RunRunning, "", "", time.Time{}
+	r.Networks, r.SameNetworks = p.Plan.Networks, p.Plan.SameNetworks
 	for i := range r.Machines {
 		m := &r.Machines[i]
-		if m.Phase != api.MachineDone || succeeded(m.Result) {
+		if !ids[m.GroupID] || m.Phase != api.MachineDone || succeeded(m.Result) {
 			continue
 		}
 		m.Phase, m.Result, m.Explanation = api.MachinePending, "", ""
-		if j := slices.IndexFunc(p.Plan.Machines, func(now api.PlanMachine) bool { return p.GroupIDs[now.Group] == m.GroupID }); j >= 0 {
-			now := p.Plan.Machines[j]
-			if now.Group, now.Step = m.Group, m.Step; m.Domain != "" {
+		if now, ok := p.entry(m.GroupID); ok {
+			if now.Group = m.Group; m.Domain != "" {
 				now.Hypervisor = m.Hypervisor // it may be running there
 			}
 			m.PlanMachine = now
 		}
 	}
+	slices.SortStableFunc(r.Machines, func(a, b api.RunMachine) int { return a.Step - b.Step })
 	return true
+}
+
+// entry returns the plan's machine whose group has the ID.
+func (p *plan) entry(id string) (api.PlanMachine, bool) {
+	if i := slices.IndexFunc(p.Plan.Machines, func(m api.PlanMachine) bool { return p.GroupIDs[m.Group] == id }); i >= 0 {
+		return p.Plan.Machines[i], true
+	}
+	return api.PlanMachine{}, false
+}
+
+// holder returns the failover or move by which the group with the ID has left its gateway, or nil.
+func (p *plan) holder(groups groupSet, id string) *runRecord {
+	g := groups[id]
+	return p.newest(func(r *runRecord) bool {
+		if r.Terms[id] == 0 || r.Kind == api.RunFailover {
+			return r.Terms[id] != 0 && r.Terms[id] == leftAt(g)
+		}
+		// A gateway at the standby site may have taken the group since the move, in a later term.
+		live := g.GetMachine().GetLive()
+		return describe.FailoverTerm(g) == 0 && (r.Terms[id] == leftAt(g) || live.GetCutover() && live.GetRun() == r.ID)
+	})
 }
 
 // current reports whether the failover or move r is the one by which its groups have left their gateways. r may be nil.
@@ -125,9 +209,12 @@ func (r *runRecord) current(groups groupSet) bool {
 
 // recordTerms notes the session terms of the groups that have left their gateways.
 func (r *runRecord) recordTerms(groups groupSet) {
+	earlier := r.Terms
 	r.Terms = map[string]uint64{}
 	for _, m := range r.Machines {
-		if g := groups[m.GroupID]; isAway(g, r.Node) {
+		g := groups[m.GroupID]
+		// A machine with which a failover has already finished may have left by another run.
+		if isAway(g, r.Node) && (r.Kind != api.RunFailover || m.Result == "" || earlier[m.GroupID] == leftAt(g)) {
 			r.Terms[m.GroupID] = leftAt(g)
 		}
 	}

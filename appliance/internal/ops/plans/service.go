@@ -36,6 +36,7 @@ type Machines interface {
 // hypervisorChecker is the part of planrun.Engine that only looks at the hypervisors.
 type hypervisorChecker interface {
 	Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness
+	CheckNetworks(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) (problems []string)
 	NotRunning(ctx context.Context, run api.Run) (groupIDs []string)
 }
 

@@ -21,14 +21,14 @@ func draftCommand(r *cli.Remote) *cobra.Command {
 	var checks []string
 	var set bool
 	c := &cobra.Command{Use: "new PLAN", Short: "Write a plan for the groups that are in no other plan", Args: cobra.ExactArgs(1),
-		Long: "Prints a plan file that starts all machines in one step. Edit it and pass it to weir recovery set, or store it at once with --set."}
+		Long: "Prints a plan file that starts all present and future machines in one step.\nEdit it and pass it to weir recovery set, or store it at once with --set."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return r.Do(func(d *client.Client) error {
 			draft, err := client.Do(c.Context(), d, calls.DraftPlan, calls.DraftPlanIn{Plan: args[0], Gateway: gateway})
 			if err != nil {
 				return err
 			}
-			draft.Source = recoveryplan.Complete(draft.Source, bridge, checks)
+			draft = api.PlanSet{Source: recoveryplan.Complete(draft.Source, bridge, checks)}
 			if !set {
 				return r.Print(c, draft, func(p *output.Printer) { printLines(p, draft.Source) })
 			}
@@ -47,7 +47,7 @@ func draftCommand(r *cli.Remote) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&gateway, "gateway", "", "only the groups of `GATEWAY`")
-	f.StringVar(&bridge, "bridge", "", "connect all networks of the machines to this `BRIDGE` (default br0)")
+	f.StringVar(&bridge, "bridge", "", "join all present networks of the machines on this `BRIDGE` (default: each on the bridge of its own name)")
 	f.StringArrayVar(&checks, "check", nil, "give every machine this `CHECK`, such as agent; may be repeated")
 	f.BoolVar(&set, "set", false, "store the plan and check its readiness, instead of printing it")
 	cli.AddWatch(c)

@@ -194,17 +194,17 @@ func showPlan(p *output.Printer, s planWithRuns) {
 		}
 		p.Row(r.ID, r.Kind, output.Time(r.Started), r.Text(), took, r.Node)
 	}
-	if advice := drilledAdvice(s.PlanSummary); advice != "" {
+	if advice := drilledAdvice(s.PlanSummary, api.Selection{}); advice != "" {
 		p.Line("")
 		render.Advice(p, "", advice)
 	}
 }
 
 // drilledAdvice offers the points that have passed a drill, or is empty if there are none.
-func drilledAdvice(s api.PlanSummary) string {
+func drilledAdvice(s api.PlanSummary, selection api.Selection) string {
 	if s.LastPassed == nil {
 		return ""
 	}
 	return api.Step(fmt.Sprintf("the recovery points of %s have passed a drill; to fail over to them", output.Time(s.DrilledPoints())),
-		"weir failover --plan "+shell.Word(s.Name)+" --drilled")
+		"weir failover --plan "+shell.Word(s.Name)+selection.Flags()+" --drilled")
 }

@@ -38,6 +38,11 @@ func DrillCommand() *cobra.Command {
 				if err := resolveTime(c, d, &in.PlanPoints); err != nil {
 					return err
 				}
+				if !in.All() {
+					if err := requireSelections(c, d, in.Plan); err != nil {
+						return err
+					}
+				}
 				return followRun(c, r, d, calls.Drill, in, func(run api.Run) string {
 					if run.State != api.RunKept {
 						return ""
@@ -51,6 +56,7 @@ func DrillCommand() *cobra.Command {
 	f.StringVar(&in.At, "at", "", "start from the newest points that are not after this `TIME`, or from the snapshots of this name")
 	f.BoolVar(&in.Drilled, "drilled", false, drilledHelp)
 	f.DurationVar(&in.Keep, "keep", 0, "keep the machines running for this time after the result, such as 2h")
+	addSelection(c, &in.Selection)
 	return c
 }
 
@@ -200,31 +206,69 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 		return cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) (api.Status, error) { return d.Status(c.Context()) }, offerPlans)(c, args)
 	}
 	c.Flags().BoolVar(&in.Drilled, "drilled", false, "with --plan: "+drilledHelp)
-	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "drilled"}, []string{"disk", "without", "dry-run"}, func(c *cobra.Command) error {
+	c.Flags().StringArrayVar(&in.Start, "start", nil, "with --plan: start `MACHINE` although it was off")
+	c.Flags().StringArrayVar(&in.LeaveOff, "leave-off", nil, "with --plan: fail over and define `MACHINE`, but do not start it")
+	addSelection(c, &in.Selection)
+	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "drilled", "host", "machine", "start", "leave-off"}, []string{"disk", "without"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
 			in.At, in.Force, in.SkipCompare, in.Dir = flags.At, flags.Force, flags.SkipCompare, flags.Dir
 			if err := resolveTime(c, d, &in.PlanPoints); err != nil {
 				return err
 			}
-			return followRun(c, r, d, calls.FailoverPlan, in, func(run api.Run) string {
-				if run.Result != api.ResultFailed {
-					return api.Step("to see whether the machines are protected again, and how they return", "weir machine list")
+			if flags.DryRun {
+				review, err := client.Do(c.Context(), d, calls.ReviewFailover, in)
+				if err != nil {
+					return err
 				}
-				advice := api.Step("the machines that have started keep running. Remove the cause, and repeat the command to retry the others", "weir failover --plan "+shell.Word(run.Plan))
-				if s, err := client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: run.Plan}); err == nil && !in.Drilled && s.LastPassed != nil {
-					advice = api.Steps(advice, drilledAdvice(s.PlanSummary))
+				return r.Print(c, review, func(p *output.Printer) { showReview(p, review) })
+			}
+			if !in.All() || len(in.Start)+len(in.LeaveOff) > 0 {
+				if err := requireSelections(c, d, in.Plan); err != nil {
+					return err
 				}
-				return advice
-			})
+			}
+			return followRun(c, r, d, calls.FailoverPlan, in, func(run api.Run) string { return failoverAdvice(c, d, in, run) })
 		})
 	})
 }
 
+// failoverAdvice follows the report of a failover. Its commands concern no more machines than the request did.
+func failoverAdvice(c *cobra.Command, d *client.Client, in api.PlanFailoverRequest, run api.Run) string {
+	again := "weir failover --plan " + shell.Word(run.Plan) + in.Flags()
+	for _, name := range in.Skip {
+		again += " --skip " + shell.Word(name)
+	}
+	var steps []string
+	if slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return m.Result == api.ResultDefined }) {
+		steps = append(steps, api.Step("to start a machine that was left off", again+" --start MACHINE"))
+	}
+	if run.Result != api.ResultFailed {
+		return api.Steps(append(steps, api.Step("to see whether the machines are protected again, and how they return", "weir machine list"))...)
+	}
+	if in.Drilled {
+		again += " --drilled"
+	} else if in.At != "" {
+		again += " --at " + shell.Word(in.At)
+	}
+	for _, name := range in.LeaveOff {
+		again += " --leave-off " + shell.Word(name)
+	}
+	steps = append(steps, api.Step("the machines that have started keep running. Remove the cause, and repeat the command to retry the others", again))
+	if s, err := client.Do(c.Context(), d, calls.GetPlan, calls.OfPlan{Plan: run.Plan}); err == nil && !in.Drilled && s.LastPassed != nil {
+		steps = append(steps, drilledAdvice(s.PlanSummary, in.Selection))
+	}
+	return api.Steps(steps...)
+}
+
 // offerPlans follows the list of groups that can be failed over.
 func offerPlans(p *output.Printer, st api.Status) {
+	var lost []string
+	for _, gateway := range api.MissedGateways(st.Groups) {
+		lost = append(lost, gateway[0].Gateway.Name)
+	}
 	for _, plan := range st.Plans {
 		p.Line("")
-		render.Advice(p, "", api.Step("to fail over the groups of plan "+plan.Name+", and start their machines", "weir failover --plan "+shell.Word(plan.Name)))
-		render.Advice(p, "", drilledAdvice(plan))
+		render.Advice(p, "", api.Step("to fail over the groups of plan "+plan.Name+", and start their machines", plan.FailoverCommand(lost...)))
+		render.Advice(p, "", drilledAdvice(plan, plan.OfHosts(lost...)))
 	}
 }
