@@ -26,6 +26,7 @@ const (
 	RuleStandbyMissing     = "standby_missing"
 	RuleSchedule           = "schedule_failed"
 	RuleScrubOverdue       = "scrub_overdue"
+	RuleUnplanned          = "unplanned"
 	RulePlanNotReady       = "plan_not_ready"
 	RuleDrillFailed        = "drill_failed"
 	RuleDrillOverdue       = "drill_overdue"

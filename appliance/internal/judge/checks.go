@@ -97,7 +97,7 @@ func (j *judgement) checkReplication() bool {
 	if g.GatewayMissed() {
 		g.Recovery = *r
 		j.add(finding{effect: unprotected, rule: api.RuleGatewaySilent, text: api.MissedGateway{g}.Text(), action: api.MissedGateway{g}.Action(j.Plans),
-			next: j.recoveryCommand("failover"), nextAt: "a node, if the machine's site is lost"})
+			next: j.failoverCommand(), nextAt: "a node, if the machine's site is lost"})
 	} else if j.out.Kind != "" && j.Cluster.GetHeadTime() == 0 && g.Committed.End == 0 {
 		j.addFirstCopy()
 	}

@@ -33,6 +33,7 @@ func Machine(f Facts) Verdict {
 	j.checkRounds()
 	j.checkFailback()
 	j.checkSuspect()
+	j.checkPlan()
 	j.checkEvidence()
 	j.add(finding{effect: effect{recovery: api.RecoveryReady, state: api.MachineProtected}})
 	j.adviseReturn()
@@ -75,6 +76,9 @@ func newJudgement(f Facts) *judgement {
 		Home: describe.Home(m.GetHome()), Live: describe.LivePlace(m), Away: m.GetLive() != nil || g.Elsewhere != nil, Copies: describe.OtherCopies(m),
 		Every: float64(m.GetEveryMs()) / 1000, LastRound: head, Compared: describe.Time(m.GetCompared()),
 		Plan: plan, LastDrill: drill.LastDrill, Drilled: drill.Drilled, Operation: f.Operation.Name}
+	if out.Power = describe.Power(m); out.Power == api.PowerOff && !out.Away {
+		out.Stopped = describe.Time(m.GetHome().GetStopped())
+	}
 	if out.Away && m.GetLive() == nil { // it left under an earlier release, and no node has a record of its disks
 		out.Live = api.MachinePlace{}
 	}

@@ -168,6 +168,7 @@ func (o observation) update(m *rpc.MachineRecord, now time.Time) {
 	}
 	if m.Live == nil && (atHome || arrived) || m.Kind == "" && atHome && !o.holds {
 		if m.Kind, m.Identity = p.Kind, cmp.Or(o.identity, m.Identity); len(o.place.Disks) > 0 || len(m.Home.GetDisks()) == 0 || !atHome {
+			carryPower(o.place, m.Home, now)
 			m.Home = o.place
 		}
 	}

@@ -147,7 +147,9 @@ func recoveryHealth(st *api.Status) api.Health {
 		return *st.SiteRisk
 	}
 	for _, o := range alerts.ObservePlans(st) {
-		if o.Rule == api.RuleDrillFailed && o.Value > 0 {
+		// The other problems of a plan are those of its machines, which are judged above.
+		checkFailed := slices.ContainsFunc(st.Plans, func(p api.PlanSummary) bool { return p.Name == o.Subject && p.CheckProblems > 0 })
+		if o.Value > 0 && (o.Rule == api.RuleDrillFailed || o.Rule == api.RulePlanNotReady && checkFailed) {
 			return api.Health{State: api.HealthDegraded, Rule: o.Rule, Reason: o.Text, Action: o.Action}
 		}
 	}

@@ -111,6 +111,11 @@ func (s *Service) refreshHome(ctx context.Context, machine string, c vm.Config, 
 		return // the rounds report it
 	}
 	home := &rpc.MachineHome{Gateway: s.proc.CertName, Libvirt: c.Libvirt, Domain: here.Name, Autostart: d.Autostart}
+	if d.State.Active() {
+		home.Power = api.PowerRunning
+	} else if d.State == vm.Off { // one that migrates keeps its recorded state
+		home.Power = api.PowerOff
+	}
 	for _, disk := range d.Disks {
 		home.Disks = append(home.Disks, &rpc.MachineDisk{Volume: api.MachineVolume(machine, disk.Disk), Kind: disk.Format, Path: disk.Source})
 	}

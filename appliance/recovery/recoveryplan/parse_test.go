@@ -98,7 +98,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if CheckName(p.Name) != nil || len(p.Machines) == 0 || len(p.Machines) > len(site.Groups) {
+		if CheckName(p.Name) != nil || len(p.Machines) == 0 && p.Others == nil || len(p.Machines) > len(site.Groups) {
 			t.Errorf("accepted %+v", p)
 		}
 		for _, m := range p.Machines {

@@ -32,7 +32,7 @@ func TestFailoverRefusals(t *testing.T) {
 		{"gateway online", func(s *fakeSite) { s.web.Contact.State = api.GatewayHeard }, request{}, "not known to be gone"},
 		{"dry run fails", func(s *fakeSite) { s.must(s.drill()); s.failoverErr = errInjected }, request{}, "injected"},
 		{"no hypervisor", func(s *fakeSite) { s.service.proc.Config.Hypervisors = nil }, request{}, "no hypervisor kvm1"},
-		{"group is gone", func(s *fakeSite) { s.groups = s.groups[1:] }, request{}, "no longer has the group"},
+		{"group is gone", func(s *fakeSite) { s.groups = s.groups[1:] }, request{Skip: []string{"gw/web"}}, "no longer has the group"},
 		{"unknown group skipped", nil, request{Skip: []string{"db"}}, `group "db"`},
 		{"all skipped", nil, request{Skip: []string{"gw/db", "gw/web"}}, "every group"},
 		{"unknown point", nil, failoverAt("typo"), "no such point"},
@@ -44,7 +44,7 @@ func TestFailoverRefusals(t *testing.T) {
 			s.finish(api.ResultPassed)
 			s.addGroup("new")
 			s.must(s.set("shop", shopFile+"  - - {group: gw/new}\n"))
-		}, drilled, "not part of drill"},
+		}, request{PlanPoints: drilled.PlanPoints, Selection: api.Selection{Machines: "gw/new"}}, "not part of drill"},
 		{"running to another point", running, request{PlanPoints: api.PlanPoints{At: "good"}, Force: true}, "has not finished"},
 		{"running at another node", func(s *fakeSite) { running(s); s.service.proc.CertName = "p2" }, request{}, "may already have started"},
 		{"done to another point", done, failoverAt("good"), "may already have started"},

@@ -29,6 +29,7 @@ func TestReadinessNeedsEvidence(t *testing.T) {
 		{"was replaced", func(s *fakeSite) {
 			s.db.Contact.Policy = &rpc.GroupPolicy{Retired: true}
 			protect(s.addGroup("db"))
+			s.expectFailover(api.PlanFailoverRequest{}, "db:blocked web:start")
 			s.refuses("was replaced", s.failover)
 		}},
 	} {
