@@ -53,7 +53,7 @@ func groupOfVM(groups []*rpc.GroupStatus, uuid string) (found *rpc.GroupStatus) 
 // claimed is like groupOfVM, but ignores a machine whose protection was stopped or whose volumes were deleted. The caller holds mu.
 func (s *Service) claimed(uuid string) *rpc.GroupStatus {
 	g := groupOfVM(s.knownMachines(), uuid)
-	if deleted := g.GetGatewayName() == s.proc.CertName && len(g.GetVolumes()) == 0; inUse(g) && !deleted {
+	if deleted := g.GetGatewayName() == s.proc.CertName && len(g.GetVolumes()) == 0; inUse(g) && !deleted && !describe.Retired(g) {
 		return g
 	}
 	return nil

@@ -25,6 +25,15 @@ func Machine(ctx context.Context, d *client.Client, name string) string {
 	return protectedName(st, name)
 }
 
+// RecordedMachine is like Machine, but returns the machine's name in the cluster.
+func RecordedMachine(ctx context.Context, d *client.Client, name string) string {
+	st, _ := d.Status(ctx) // as in Machine
+	if g, err := st.Group(name); err == nil && !g.Called(name) {
+		return g.Machine
+	}
+	return name
+}
+
 func protectedName(st api.Status, name string) string {
 	if g, err := st.Group(name); err == nil {
 		return g.Name

@@ -71,7 +71,7 @@ func machineAt(group string, p api.Point) api.MachineRequest {
 }
 
 func ofFailover(ctx context.Context, d *client.Client, name string) (api.Migration, api.MachineRequest, error) {
-	f, err := workflow.FinishedFailover(ctx, d, name)
+	f, err := workflow.FinishedFailover(ctx, d, lookup.RecordedMachine(ctx, d, name))
 	return f.Destination(), machineAt(f.ID, f.Point), err
 }
 

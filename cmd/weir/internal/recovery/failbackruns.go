@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
@@ -79,6 +80,9 @@ func (b *vmFailback) check(c *cobra.Command) error {
 }
 
 func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
+	if b.in.Machine != "" {
+		b.in.Machine = lookup.RecordedMachine(c.Context(), d, b.in.Machine)
+	}
 	var run api.FailbackRun
 	switch {
 	case b.in.FailbackScope == api.FailbackScope{}:
