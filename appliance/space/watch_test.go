@@ -35,4 +35,10 @@ func TestForecastOfAFileSystem(t *testing.T) {
 	if got := w.Latest(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+	for hour := range time.Duration(24) {
+		w.Measure(now.Add((hour+1)*time.Hour), places)
+	}
+	if days := w.LongTerm()[0].FullSeconds / 86400; days < 1.99 || days > 2.01 {
+		t.Errorf("2 MiB last for %v days at 1 MiB a day", days)
+	}
 }

@@ -28,10 +28,8 @@ func (v SiteVerdict) Explains(a api.Alert, catchingUp map[string]bool) bool {
 			return m.ReportsLoss(a)
 		}
 		switch a.Rule {
-		case api.RuleUnprotected:
-			return m.isSubject(a)
-		case api.RuleReadOnly: // at its home, but not at the gateway that protects it meanwhile
-			return m.isSubject(a) && (m.Stage == api.SiteFailingBack || v.reporter(a) == m.Home.Gateway)
+		case api.RuleReadOnly, api.RuleUnprotected: // at its home, but not at the gateway that protects it meanwhile
+			return m.isSubject(a) && (m.Stage == api.SiteFailingBack || m.Stage == api.SiteFailbackStalled || v.reporter(a) == m.Home.Gateway)
 		case api.RuleTwoCopies: // a returning host pauses its outdated copies, but one that runs is a danger
 			return m.isSubject(a) && !slices.ContainsFunc(m.Copies, func(p api.MachinePlace) bool { return p.Power != rpc.SightingPaused })
 		case api.RuleLag, api.RuleStandbyMissing:

@@ -139,8 +139,8 @@ func (w *wording) standbyAdvice() (text string) {
 	if slices.ContainsFunc(w.members, func(m Member) bool { return m.Live.Domain == "" && m.Protector == "" }) {
 		text = "Start the machines that no plan has started. "
 	}
-	if slices.ContainsFunc(w.members, func(m Member) bool { return m.Protector == "" }) {
-		text += "A machine gets no new recovery points until a gateway on the standby host protects it. "
+	if exposed := slices.DeleteFunc(slices.Clone(w.members), func(m Member) bool { return m.Protector != "" }); len(exposed) > 0 {
+		text += sentence(w.site.about("", "", exposed).machines("is", "are")+" not protected there; check that a gateway runs on the standby host") + " "
 	}
 	return text
 }
@@ -242,7 +242,7 @@ func (w *wording) protected() {
 }
 
 func (w *wording) createPlan() {
-	w.step(api.StepPlan, "Create a plan", "/plan-editor", "recovery", "new", "site")
+	w.step(api.StepPlan, "Create a plan", "/plan-editor", "recovery", "new", "site", "--set")
 }
 
 func (w *wording) step(step api.SiteStep, label, link string, args ...string) {

@@ -69,7 +69,9 @@ func (a *Alerter) persist() error {
 	a.mu.Lock()
 	s := a.mu.engine.State()
 	s.Mismatch = maps.Clone(a.mu.mismatch)
-	s.Waiting, s.Sent = a.Sender.Waiting(), a.Sender.Outbox.Sent()
+	if s.Waiting = a.Sender.Waiting(); !a.proc.HasGateway() {
+		s.Sent = a.Sender.Outbox.Sent()
+	}
 	s.Announced, s.Reported = maps.Clone(a.mu.incidents.announced), a.mu.reported
 	a.mu.Unlock()
 	return a.proc.Files.ReplaceJSON(filepath.Join(a.proc.Config.Data, daemon.AdminDir, alertsFile), s)

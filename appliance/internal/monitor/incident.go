@@ -73,6 +73,9 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 			l.pending[stage] = p
 			continue
 		}
+		if stage == api.SiteHostLost { // the link must also fail over the hosts that were lost earlier
+			members = slices.DeleteFunc(slices.Clone(site.Members), func(m judge.Member) bool { return m.Stage != stage })
+		}
 		s, state := site.Describe(stage, members), string(stage)+" "+p.machines
 		switch was := l.announced[ids[0]].Stage; {
 		case stage == "" && (was == api.SiteFailingBack || was == api.SiteFailbackStalled):
@@ -121,6 +124,10 @@ func isDue(stage api.SiteStage, age time.Duration, members []judge.Member, all [
 		})
 	case api.SiteNotStarted, api.SiteFailbackStalled:
 		return age >= faultSettles
+	case api.SiteFailedOver, api.SiteHostBack: // the mail says whether the standby host protects the VMs, which takes a moment
+		if slices.ContainsFunc(members, func(m judge.Member) bool { return m.Kind == api.SourceVM && m.Protector == "" }) {
+			return age >= faultSettles
+		}
 	}
 	return age >= stageSettles
 }

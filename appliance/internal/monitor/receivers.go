@@ -92,6 +92,9 @@ func (a *Alerter) AddAlertReceiver(ctx context.Context, in api.ReceiverCreate) (
 	if err := alerts.SendOnce(ctx, to, alerts.TestMessage(a.proc.DisplayName(), time.Now())); err != nil {
 		return api.AlertReceiver{}, fmt.Errorf("%w: the test message was not delivered, so the receiver was not added: %v", api.ErrConflict, err)
 	}
+	if in.WebhookURL != "" { // a form sends the field for either kind
+		in.Report = ""
+	}
 	r := storedReceiver{strings.ToLower(rand.Text()[:8]), in}
 	if err := a.writeReceivers(append(list, r)); err != nil {
 		return api.AlertReceiver{}, fmt.Errorf("the test message was delivered, but the receiver cannot be saved: %w", err)

@@ -91,12 +91,12 @@ func lastDue(now time.Time, every string) time.Time {
 // mailReport queues the reports that have become due, also while the daemon was stopped.
 func (a *Alerter) mailReport(now time.Time) {
 	a.mu.Lock()
-	if a.mu.reported.IsZero() || a.mu.reported.Sub(now) > 24*time.Hour { // the first start, or a clock that was wrong
-		a.mu.reported = now
-	}
 	last := a.mu.reported
 	a.mu.Unlock()
-	if !lastDue(now, api.ReportDaily).After(last) || now.Sub(a.proc.Started) < reportAfterStart {
+	if last.Sub(now) > 24*time.Hour { // the clock was wrong
+		last = time.Time{}
+	}
+	if !a.Sender.WantsReport() || !lastDue(now, api.ReportDaily).After(last) || now.Sub(a.proc.Started) < reportAfterStart {
 		return
 	}
 	r, err := a.SiteReport()
@@ -109,7 +109,7 @@ func (a *Alerter) mailReport(now time.Time) {
 	}
 	a.mu.Lock()
 	for _, every := range []string{api.ReportDaily, api.ReportWeekly} {
-		if due := lastDue(now, every); due.After(last) {
+		if due := lastDue(now, every); due.After(last) && !last.IsZero() { // the first pass only starts the schedule
 			a.Sender.MailReport(every, alerts.Letter(a.proc.DisplayName(), now, "report", due.Format(time.DateOnly), "Report: "+r.Summary, text))
 		}
 	}

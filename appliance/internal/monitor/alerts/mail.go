@@ -34,7 +34,12 @@ const quitTimeout = 2 * time.Second
 
 var _ Receiver = (*mailer)(nil)
 
-func (s *mailer) Name() string { return "mail server " + s.conf.Server }
+func (s *mailer) Name() string {
+	if s.conf.Report != "" {
+		return "mail server " + s.conf.Server + " (" + s.conf.Report + " report)"
+	}
+	return "mail server " + s.conf.Server
+}
 
 // Send implements Receiver (RFC 5321; STARTTLS: RFC 3207; implicit TLS: RFC 8314, section 3.3). Each recipient gets m
 // once, regardless of retries and of failures for other recipients.

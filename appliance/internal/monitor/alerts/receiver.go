@@ -19,8 +19,6 @@ func NewReceiver(in api.ReceiverCreate) (Receiver, error) {
 		return nil, invalid("webhook_url", "give either a webhook or a mail server")
 	case isMail:
 		return newMailer(in)
-	case in.Report != "":
-		return nil, invalid("report", "only a mail receiver gets the report")
 	}
 	if u, err := url.Parse(in.WebhookURL); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, invalid("webhook_url", "the address of a webhook must begin with http:// or https://")

@@ -144,6 +144,14 @@ func (s *Sender) MailReport(every string, m Message) {
 	}
 }
 
+// WantsReport reports whether any receiver gets the site report.
+func (s *Sender) WantsReport() bool {
+	return slices.ContainsFunc(s.all(), func(l *line) bool {
+		to, ok := l.to.(*mailer)
+		return ok && to.conf.Report != ""
+	})
+}
+
 // Mailboxes identifies the recipients of each mail receiver for the other nodes.
 func (s *Sender) Mailboxes() (out []string) {
 	for _, l := range s.all() {
