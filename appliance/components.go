@@ -38,6 +38,10 @@ import (
 
 // API assigns a service to each topic of the admin API. Programs that run the system in their own process may call it directly.
 func (s *System) API() admin.Backend {
+	var planCutovers admin.PlanCutovers = s.plans
+	if s.proc.HasGateway() {
+		planCutovers = s.planMover
+	}
 	return admin.Backend{
 		Overview: s.overview, Keeper: s.overview, Supporter: s.overview,
 		Alerter:       s.alerting,
@@ -67,7 +71,7 @@ func (s *System) API() admin.Backend {
 		Protections: s.protections, VMs: s.vms, Restorer: s.restores,
 		Pair: s.pair,
 
-		Plans: s.plans, Runs: s.plans, PlanCutovers: s.planMover, FailbackRuns: s.failbacks,
+		Plans: s.plans, Runs: s.plans, PlanCutovers: planCutovers, FailbackRuns: s.failbacks,
 	}
 }
 
@@ -112,14 +116,15 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, nodeGate)
 	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
-	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Clones: s.clones, Groups: groups, Protections: s.protections, VMs: s.vms})
+	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
+	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Clones: s.clones,
+		AnnounceMove: s.planMover.Announce, Groups: groups, Protections: s.protections, VMs: s.vms})
 	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
 	s.machines.Failback = s.failbacks.OfMachine
 	s.clusterNode.PlanMover = struct {
 		*plans.Service
 		*failbacks.Manager
 	}{s.plans, s.failbacks}
-	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
 	s.reverts = revert.New(groups)
 	s.retirements = &retire.Service{Proc: p, Cluster: c, Gate: nodeGate, Machines: s.machines, Groups: groups, Protections: s.protections, VMs: s.vms,
 		DropCopy: s.gateway.DropRetired}

@@ -310,6 +310,7 @@ func (s *System) open(l restartState) error {
 		}
 	}
 	s.proc.SetPhase(api.HealthOK)
+	s.proc.Closers.Run("cutovers of planned moves", s.planMover.Serve)
 	s.failbacks.Start()
 	s.proc.Closers.Add("run files", func() error {
 		s.proc.SetPhase(api.HealthStopping)

@@ -156,6 +156,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	}
 	if node.identity == nil || node.Bootstrap && gateway.exists && gateway.identity == nil { // the first set-up, which may have been interrupted
 		p.setMinimumRetention()
+		p.setStandbyDirectory()
 	}
 	if gateway.identity == nil {
 		p.add(func(ctx context.Context) error {

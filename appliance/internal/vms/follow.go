@@ -297,7 +297,7 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 		if p.guards[g.GetName()].Replaced {
 			here.State = vm.Off
 		}
-	} else if here.State.Active() {
+	} else if here.State.Active() || here.State == vm.Off && here.Name == m.GetLive().GetDomain() { // a plan may leave its domain off
 		d, err := vm.Look(ctx, vm.Config{Libvirt: here.uri, UUID: here.UUID})
 		if err != nil {
 			return seen

@@ -57,6 +57,8 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 	switch {
 	case c.machine == "" && drillName.MatchString(d.Name):
 		return coverage{reason: "it belongs to a drill", exempt: true}
+	case c.machine == "" && d.Planned: // on a host with both roles, the other gateway protects it
+		return coverage{reason: "a recovery plan has defined it as the copy of another machine", exempt: true}
 	case c.machine == "":
 		return coverage{reason: "its protection was not requested"}
 	}

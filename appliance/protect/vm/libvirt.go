@@ -12,6 +12,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/appliance/machine/platform"
 	"github.com/weirstor/weir/appliance/machine/storeddomain"
 	"github.com/weirstor/weir/appliance/machine/virt"
@@ -22,6 +23,8 @@ import (
 type Domain struct {
 	Name string
 	UUID string // for Config.UUID
+
+	Planned bool // the run of a recovery plan has defined it
 }
 
 // Domains lists the VMs of a libvirt daemon by name, whether they run or not.
@@ -30,7 +33,8 @@ func Domains(ctx context.Context, uri string) (list []Domain, err error) {
 		domains, _, err := l.ConnectListAllDomains(1, 0)
 		for _, d := range domains {
 			if !IsDiskServer(d.Name) {
-				list = append(list, Domain{Name: d.Name, UUID: hex.EncodeToString(d.UUID[:])})
+				_, unmarked := l.DomainGetMetadata(d, int32(libvirt.DomainMetadataElement), libvirt.OptString{hostconfig.MetadataNamespace}, libvirt.DomainAffectCurrent)
+				list = append(list, Domain{Name: d.Name, UUID: hex.EncodeToString(d.UUID[:]), Planned: unmarked == nil})
 			}
 		}
 		return err

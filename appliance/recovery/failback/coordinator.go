@@ -78,7 +78,7 @@ func decode(document string) (all records, _ error) {
 	if err := json.Unmarshal([]byte(cmp.Or(document, "null")), &all); err != nil {
 		return nil, fmt.Errorf("the record of the failbacks: %w", err)
 	}
-	if slices.ContainsFunc(all, func(r *Record) bool { return r == nil || slices.Contains(r.Machines, nil) }) {
+	if slices.ContainsFunc(all, func(r *Record) bool { return r == nil || slices.Contains(r.everyMachine(), nil) }) {
 		return nil, errors.New("the record of the failbacks has an empty entry")
 	}
 	return all, nil
@@ -138,11 +138,15 @@ func (c *Coordinator) announce(r *Record) {
 	c.Event(level, "failback."+r.stage(), strings.TrimSuffix(fmt.Sprintf("the failback of %s is %s: %s", r.Title(), r.stage(), r.reason()), ": "))
 }
 
-// Begin records a new failback, for which it calls create. If the scope already has an unfinished one, it only changes its hold.
+// Begin records a new failback, for which it calls create. If the scope already has an unfinished one, it changes its hold, and
+// adds the machines that it lacks.
 func (c *Coordinator) Begin(ctx context.Context, in api.FailbackRequest, create func() (*Record, error)) error {
 	_, err := c.update(ctx, func(all *records, now time.Time) error {
 		if r := all.find(func(r *Record) bool { return r.FailbackScope == in.FailbackScope && r.Ended.IsZero() }); r != nil {
-			return r.repeat(in)
+			if err := r.repeat(in); err != nil {
+				return err
+			}
+			return all.extend(r, in, create)
 		}
 		r, err := create()
 		if err != nil {
@@ -153,14 +157,14 @@ func (c *Coordinator) Begin(ctx context.Context, in api.FailbackRequest, create 
 				return err
 			}
 		}
-		r.FailbackScope, r.Hold, r.Started = in.FailbackScope, in.Hold, now
+		r.FailbackScope, r.Hold, r.Partial, r.Started = in.FailbackScope, in.Hold, !in.All(), now
 		ended := 0
 		*all = append(records{r}, slices.DeleteFunc(*all, func(old *Record) bool {
 			if old.Ended.IsZero() {
 				return false
 			}
 			ended += len(old.Machines)
-			return ended > endedMax || old.FailbackScope == r.FailbackScope || slices.ContainsFunc(old.Machines, func(m *Machine) bool { return r.machine(m.Group) != nil })
+			return ended > endedMax || old.FailbackScope == r.FailbackScope || slices.ContainsFunc(old.everyMachine(), func(m *Machine) bool { return r.machine(m.Group) != nil })
 		})...)
 		return nil
 	})
@@ -181,6 +185,38 @@ func (r *Record) repeat(in api.FailbackRequest) error {
 		return refuse("has already begun to shut the machines down", "to keep them at the standby site", " --cancel")
 	}
 	r.Hold = in.Hold
+	return nil
+}
+
+// extend adds the machines of a further request to r. A request without a selection adds none to a partial failback, because it is
+// also the command that ends a hold.
+func (all records) extend(r *Record, in api.FailbackRequest, create func() (*Record, error)) error {
+	if in.All() && (r.Partial || !r.Stopping.IsZero()) {
+		return nil
+	}
+	wanted, err := create()
+	if err != nil && (in.All() || !r.Switched.IsZero() && errors.Is(err, api.ErrConflict)) {
+		return nil // the request only continues r
+	} else if err != nil {
+		return err
+	}
+	for _, m := range wanted.Machines {
+		if old := r.machine(m.Group); old != nil && !r.isLeftOut(old) || in.All() && all.checkIdle(m.Group) != nil {
+			continue
+		}
+		if !r.Stopping.IsZero() {
+			return api.Advise(fmt.Errorf("%w: the failback of %s has begun to shut its machines down, so %s cannot join it", api.ErrConflict, r.Title(), m.Name),
+				"repeat the command when it has ended")
+		}
+		if err := all.checkIdle(m.Group); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(r.Machines, func(o *Machine) bool { return o.Replaces == m.Home }); i >= 0 {
+			m.Home, m.Replaces = r.Machines[i].Home, m.Home
+		}
+		r.Machines = append(r.Machines, m)
+	}
+	slices.SortStableFunc(r.Machines, func(a, b *Machine) int { return cmp.Compare(a.Step, b.Step) })
 	return nil
 }
 
@@ -267,9 +303,9 @@ func (all records) state(caller Caller) (s State) {
 		if run := r.describe(caller, now); len(run.Machines) > 0 {
 			s.Runs = append(s.Runs, run)
 		}
-		for _, m := range r.Machines {
+		for _, m := range r.everyMachine() {
 			role, involved := r.roleOf(caller, m)
-			o := Order{Failback: r.ID, Plan: r.Plan, Role: role, Canceled: r.Canceled != "" || m.retreating(), Hold: r.Hold, Facts: m.Facts}
+			o := Order{Failback: r.ID, Plan: r.Plan, Role: role, Canceled: r.Canceled != "" || m.retreating() || r.isLeftOut(m), Hold: r.Hold, Facts: m.Facts}
 			if t := r.due(m, role, now); t != nil {
 				o.Task = t.name
 			}

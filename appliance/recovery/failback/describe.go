@@ -28,9 +28,9 @@ func (r *Record) stage() string {
 		return api.StageStarting
 	case !r.Stopping.IsZero():
 		return api.StageStopping
-	case !r.all(Prepare) || len(r.unauthorized()) > 0:
+	case !r.unblockedHave(Prepare) || len(r.unauthorized()) > 0:
 		return api.StageWaiting
-	case r.Hold && r.all(Compare, Copy):
+	case r.Hold && r.unblockedHave(Compare, Copy):
 		return api.StageHeld
 	}
 	return api.StageCopying
@@ -50,7 +50,7 @@ func HowToEnd(scope api.FailbackScope, stage string) string {
 // unauthorized returns the gateways at which an administrator has yet to run the command.
 func (r *Record) unauthorized() (gateways []string) {
 	for _, m := range r.Machines {
-		if !m.has(Authorize) && r.Canceled == "" || m.Activity[AtHome].Unauthorized {
+		if !m.has(Authorize) && r.Canceled == "" && m.Activity[AtHome].Error == "" || m.Activity[AtHome].Unauthorized {
 			gateways = append(gateways, m.Home)
 		}
 		if m.Activity[AtStandby].Unauthorized {
@@ -73,7 +73,7 @@ func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 		out.Action = r.retreatAction(now)
 	}
 	stopped := r.latest(Stop)
-	for _, m := range r.Machines {
+	for _, m := range r.everyMachine() {
 		if m.has(Start) && m.Running {
 			downtime := m.Done[Start].Sub(stopped).Seconds()
 			out.Downtime = min(downtime, cmp.Or(out.Downtime, downtime))
@@ -87,6 +87,10 @@ func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 
 func (r *Record) describeMachine(m *Machine, now time.Time) api.FailbackMachine {
 	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent}
+	if r.isLeftOut(m) {
+		out.LeftOut = m.Blocked
+		return out
+	}
 	for _, t := range r.tasks(m) {
 		if m.has(t.name) {
 			out.Finished = append(out.Finished, string(t.name))

@@ -8,6 +8,7 @@
 // # Invariants
 //
 //   - The switch and a cancellation are changes of the same record, so only one of them happens, and for all machines.
+//     Machines are added or left out only before the first one is shut down.
 //   - The switch needs every machine to be powered off at the standby site, and its images at home to equal its last point.
 //   - No machine starts at home before the switch. Its domain at the standby site stays until it has started. After the switch, that
 //     domain starts only in a retreat, once the home gateway has ended its [Permit] or an operator has declared that host lost.

@@ -59,9 +59,16 @@ type Gateway struct {
 	Images  Images
 	Guests  Guests
 
-	mu        sync.Mutex        // held while a permit is replaced
-	busy      map[string]*work  // by group
-	rechecked map[string]string // by group, the failback in which Images.Recheck has succeeded since the end of the hold
+	mu        sync.Mutex         // held while a permit is replaced
+	busy      map[string]*work   // by group
+	rechecked map[string]string  // by group, the failback in which Images.Recheck has succeeded since the end of the hold
+	refused   map[string]refusal // by group
+}
+
+// refusal is the reason why an authorization has left a machine out.
+type refusal struct {
+	failback string
+	cause    error
 }
 
 // work is the task or the Reclaim that is using a machine.
@@ -127,6 +134,25 @@ func (g *Gateway) Permit(o Order, d Domain) error {
 		Domain: d, Phase: granted, Unsent: earlier.Unsent})
 }
 
+// Refuse makes the tasks of an order fail with cause until it has a permit, so that the other machines need not wait for one.
+func (g *Gateway) Refuse(o Order, cause error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.refused == nil {
+		g.refused = map[string]refusal{}
+	}
+	g.refused[o.Group] = refusal{o.Failback, cause}
+}
+
+func (g *Gateway) whyUnauthorized(o Order) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if r, ok := g.refused[o.Group]; ok && r.failback == o.Failback {
+		return r.cause
+	}
+	return ErrUnauthorized
+}
+
 // enter stores p with a new phase, unless a later failback has replaced it.
 func (g *Gateway) enter(p Permit, phase Phase) error {
 	g.mu.Lock()
@@ -185,7 +211,7 @@ func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress
 	case !p.covers(o) && o.Canceled && o.Task != Retract: // nothing was changed
 		return Result{}, nil
 	case !p.covers(o):
-		return Result{}, ErrUnauthorized
+		return Result{}, g.whyUnauthorized(o)
 	case p.Phase == ended && !slices.Contains(allowed[p.Role][o.Task], ended):
 		scope := api.FailbackScope{Plan: o.Plan, Machine: o.Name}
 		return Result{}, api.Advise(fmt.Errorf("%w: this gateway has ended its part in the failback of machine %s", api.ErrConflict, p.Machine), "%s",

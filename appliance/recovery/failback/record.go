@@ -18,6 +18,8 @@ type Record struct {
 	Node     string     `json:"node"`
 	Hold     bool       `json:"hold,omitempty"`
 	Machines []*Machine `json:"machines"`
+	Left     []*Machine `json:"left,omitempty"`    // the machines without which the downtime began
+	Partial  bool       `json:"partial,omitempty"` // it was begun for a selection
 
 	Started  time.Time `json:"started"`
 	Stopping time.Time `json:"stopping,omitzero"` // from then on, machines may be off
@@ -31,6 +33,10 @@ type Machine struct {
 	Facts
 	Step  int     `json:"step"`                    // machines start in ascending order of their steps
 	Delay float64 `json:"delay_seconds,omitempty"` // between its start and that of the next step
+
+	Optional bool      `json:"optional,omitempty"` // later steps do not depend on it
+	Failing  time.Time `json:"failing,omitzero"`   // since when a task before the downtime has been failing
+	Blocked  string    `json:"blocked,omitempty"`  // why the other machines do not wait for it
 
 	Replaces string    `json:"replaces,omitempty"` // its earlier home, if the request has named another one
 	Retreat  time.Time `json:"retreat,omitzero"`   // when its failback was canceled after the switch
@@ -99,8 +105,10 @@ func (r *Record) all(tasks ...Task) bool {
 }
 
 func (r *Record) machine(group string) *Machine {
-	if i := slices.IndexFunc(r.Machines, func(m *Machine) bool { return m.Group == group }); i >= 0 {
-		return r.Machines[i]
+	for _, m := range r.everyMachine() {
+		if m.Group == group {
+			return m
+		}
 	}
 	return nil
 }
@@ -200,7 +208,9 @@ func (r *Record) beginStopping(now time.Time) {
 			delete(m.Done, CatchUp)
 		}
 	}
-	if r.all(CatchUp) {
+	r.markBlocked(now)
+	if r.unblockedHave(CatchUp) && slices.ContainsFunc(r.Machines, func(m *Machine) bool { return m.Blocked == "" }) {
+		r.leaveOutBlocked()
 		r.Stopping = now
 	}
 }

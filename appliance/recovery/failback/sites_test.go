@@ -216,7 +216,7 @@ func (h host) atNode(_ context.Context, o Order, _ func(api.Progress)) (Result, 
 			v.named = true
 		case HandOver:
 			for name, other := range h.vms {
-				h.expect(!other.away && other.image == other.written, "switched while %s is %+v", name, *other)
+				h.expect(other.unfit && other.away || !other.away && other.image == other.written, "switched while %s is %+v", name, *other)
 			}
 			v.handedOver = true
 		case TakeBack:
@@ -324,7 +324,7 @@ func (h host) Power(_ context.Context, p Permit) (power Power, _ error) {
 func (h host) Stop(ctx context.Context, p Permit) error {
 	deaf := false
 	err := h.effect(p.Group, func(v *simulatedVM) {
-		h.expect(v.step == 2 || !h.vms["web"].away || h.permits["drweb"].Phase == ended, "db was shut down before web")
+		h.expect(v.step == 2 || h.vms["web"].unfit || !h.vms["web"].away || h.permits["drweb"].Phase == ended, "db was shut down before web")
 		h.expect(v.rechecks > 0, "%s was shut down before its images were checked again", p.Group)
 		v.away, deaf = v.deaf, v.deaf
 	})

@@ -102,7 +102,9 @@ var forward = []task{
 	{Compare, AtStandby, "comparing the running machine with its copy", after(Prepare)},
 	{Save, AtHome, "saving the unsent writes", after(Prepare)},
 	{Copy, AtHome, "copying the differences", after(Save)},
-	{Round, AtStandby, "making a recovery point", func(s situation) bool { return !s.r.Hold && s.r.all(Compare, Copy) }},
+	{Round, AtStandby, "making a recovery point", func(s situation) bool {
+		return !s.r.Hold && s.m.has(Compare) && s.m.has(Copy) && s.r.unblockedHave(Compare, Copy)
+	}},
 	{CatchUp, AtHome, "checking the host and copying the latest changes", after(Round)},
 	{Stop, AtStandby, "waiting for the guest to shut down", situation.mayStop},
 	{Seal, AtStandby, "making the last recovery point", after(Stop)},
@@ -164,6 +166,8 @@ func (s situation) hasTurn(t Task, began time.Time) bool {
 
 func (r *Record) tasks(m *Machine) []task {
 	switch {
+	case r.isLeftOut(m):
+		return leftOutTasks
 	case r.Canceled != "":
 		return backward
 	case m.retreating():
@@ -177,7 +181,7 @@ func (r *Record) tasks(m *Machine) []task {
 func (r *Record) due(m *Machine, role Role, now time.Time) *task {
 	tasks := r.tasks(m)
 	for i, t := range tasks {
-		open := r.Ended.IsZero() || t.name == Withdraw || t.name == Resume && r.Stopping.IsZero()
+		open := r.Ended.IsZero() || r.isLeftOut(m) || t.name == Withdraw || t.name == Resume && r.Stopping.IsZero()
 		if open && t.role == role && !m.has(t.name) && t.ready(situation{r, m, now}) {
 			return &tasks[i]
 		}

@@ -3,9 +3,11 @@ package failbacks
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -17,11 +19,12 @@ import (
 
 // proposal is a permit that an administrator has yet to confirm.
 type proposal struct {
-	order  failback.Order
-	plan   vmrestore.Plan
-	Group  string
-	Domain failback.Domain
-	Effect string
+	order   failback.Order
+	plan    vmrestore.Plan
+	refusal error // why the machine gets no permit
+	Group   string
+	Domain  failback.Domain
+	Effect  string
 }
 
 // failbackID matches the IDs that may become part of a file's name.
@@ -53,6 +56,11 @@ func (s *Manager) authorize(ctx context.Context, in api.FailbackRequest) (api.Fa
 	s.agent.Retry() // the agent may not know this failback yet, and the gate must not take it for an ended one
 	var report failback.Report
 	for _, p := range proposals {
+		if p.refusal != nil {
+			s.gateway.Refuse(p.order, p.refusal)
+			report.Updates = append(report.Updates, failback.Update{Failback: run.ID, Group: p.Group, Task: p.order.Task, Activity: failback.Activity{Error: p.refusal.Error()}})
+			continue
+		}
 		if err := s.gateway.Permit(p.order, p.Domain); err != nil {
 			return run, err
 		}
@@ -79,20 +87,32 @@ func confirmed(run *api.FailbackRun, in api.FailbackRequest, digest string) (boo
 	return false, api.Advise(fmt.Errorf("%w: nothing was authorized, because the effects of the failback have changed", api.ErrConflict), "repeat the command")
 }
 
-// proposeAll returns the permits that are missing or that the request changes, and lists their effects in run.
+// proposeAll returns the permits that are missing or that the request changes, and lists their effects in run. A machine that cannot
+// return is an error only if there is nothing else to authorize.
 func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders []failback.Order, in api.FailbackRequest) (proposals []proposal, _ error) {
 	run.Effects, run.Confirmation = nil, ""
 	var plans []vmrestore.Plan
+	var refusals error
 	for _, o := range orders {
 		needed, err := s.needsPermit(o, in)
+		var p proposal
 		if needed {
-			var p proposal
 			p, err = s.propose(ctx, o, in)
+		}
+		switch {
+		case err != nil && (!needed || s.gateway.Permitted(o) || errors.Is(err, api.ErrUnavailable)):
+			return nil, fmt.Errorf("machine %s: %w", o.Name, err)
+		case err != nil:
+			refusals = errors.Join(refusals, fmt.Errorf("machine %s: %w", o.Name, err))
+			cause := strings.TrimSuffix(err.Error()+"; "+api.ProblemOf(err).Action, "; ")
+			proposals = append(proposals, proposal{order: o, Group: o.Group, refusal: fmt.Errorf("%s; afterwards, authorize the failback again", cause)})
+			run.Effects = append(run.Effects, "Machine "+o.Name+" is not authorized, so it stays at the standby site with the machines that depend on it: "+cause)
+		case needed:
 			proposals, plans, run.Effects = append(proposals, p), append(plans, p.plan), append(run.Effects, p.Effect)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("machine %s: %w", o.Name, err)
-		}
+	}
+	if refusals != nil && len(plans) == 0 {
+		return nil, refusals
 	}
 	warning, err := vmrestore.CheckTogether(plans...)
 	if warning != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -28,7 +29,7 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		if err != nil {
 			return nil, err
 		}
-		order, err := s.startOrder(ctx, st, in.FailbackScope)
+		order, err := s.startOrder(ctx, st, in)
 		if err != nil {
 			return nil, err
 		}
@@ -36,7 +37,11 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		if notes, err = addMachines(r, st, order, in.FailbackScope); err != nil {
 			return nil, err
 		}
+		returning := s.unfinishedAtNode()
 		for _, m := range r.Machines {
+			if slices.ContainsFunc(returning, func(op gate.Op) bool { return op.Subject == m.Group }) {
+				continue // the coordinator knows whether that is the failback of this request
+			}
 			if err := s.c.Gate.Check(operation(m.Group, m.Name, "")); err != nil {
 				return nil, err
 			}
@@ -83,13 +88,13 @@ func (s *Manager) forgetFormerHosts(ctx context.Context, m api.FailbackMachine) 
 	return err
 }
 
-func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, scope api.FailbackScope) ([]api.RunMachine, error) {
-	if scope.Plan != "" {
-		return s.c.Plans.StartOrder(ctx, scope.Plan)
+func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, in api.FailbackRequest) ([]api.RunMachine, error) {
+	if in.Plan != "" {
+		return s.c.Plans.StartOrder(ctx, in.Plan, in.Selection)
 	}
-	g := describe.FindMachine(st.GetGroups(), scope.Machine)
+	g := describe.FindMachine(st.GetGroups(), in.Machine)
 	if g == nil {
-		return nil, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, scope.Machine), "%s", api.Step("to list the machines", "weir machine list"))
+		return nil, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, in.Machine), "%s", api.Step("to list the machines", "weir machine list"))
 	}
 	return []api.RunMachine{{GroupID: describe.UUID(g.GetGroup())}}, nil
 }
@@ -108,7 +113,7 @@ func addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine
 		case live.GetClone() != "" && live.GetNode() != r.Node:
 			return nil, api.Advise(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), "%s", api.Step("run at that node", scope.Command()))
 		default:
-			m := &failback.Machine{Step: planned.Step, Delay: planned.WaitSeconds,
+			m := &failback.Machine{Step: planned.Step, Delay: planned.WaitSeconds, Optional: planned.Optional,
 				Facts: failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(), Place: placeOf(live)}}
 			r.Machines = append(r.Machines, m)
 		}

@@ -31,7 +31,8 @@ type Components struct {
 	// At a node:
 	Gate  *gate.Gate // shared with the failovers of all groups
 	Plans interface {
-		StartOrder(ctx context.Context, plan string) ([]api.RunMachine, error)
+		StartOrder(ctx context.Context, plan string, only api.Selection) ([]api.RunMachine, error)
+		MovesOf(gateway string) (plans []string)
 		CheckPlan(ctx context.Context, plan string) (api.PlanStatus, error)
 	}
 	Clones interface {
@@ -40,6 +41,8 @@ type Components struct {
 	}
 
 	// At a gateway:
+	AnnounceMove func(plan string) // planned moves share the poll for failbacks
+
 	Groups interface {
 		Serving() []*group.Group
 		Named(name string) *group.Entry
@@ -134,6 +137,9 @@ func (s *Manager) exchange(ctx context.Context, in failback.Report) (state failb
 	if status.Code(err) == codes.Unimplemented {
 		err = fmt.Errorf("%w: the provider node does not support weir failback", rpc.ErrTooOld)
 	}
+	for _, plan := range reply.GetMoves() {
+		s.c.AnnounceMove(plan)
+	}
 	if err != nil || len(reply.GetState()) == 0 {
 		return state, apierr.FromCluster(err)
 	}
@@ -158,7 +164,7 @@ func (s *Manager) ExchangeFailbacks(ctx context.Context, in *rpc.ExchangeFailbac
 		return nil, apierr.ToRPC(err)
 	}
 	text, err := json.Marshal(state)
-	return &rpc.ExchangeFailbacksReply{State: text}, err
+	return &rpc.ExchangeFailbacksReply{State: text, Moves: s.c.Plans.MovesOf(in.GetGateway())}, err
 }
 
 // FailbackRuns implements admin.FailbackRuns.
@@ -193,6 +199,9 @@ func (s *Manager) checkRequest(scope api.FailbackScope) error {
 func (s *Manager) RequestFailback(ctx context.Context, in api.FailbackRequest) (api.FailbackRun, error) {
 	if err := s.checkRequest(in.FailbackScope); err != nil {
 		return api.FailbackRun{}, err
+	}
+	if !in.All() && (in.Plan == "" || !s.atNode()) {
+		return api.FailbackRun{}, fmt.Errorf("%w: give --host and --machine only at the provider node, and together with --plan", api.ErrInvalid)
 	}
 	if in.Reclaim != "" {
 		return s.reclaim(ctx, in)

@@ -50,7 +50,7 @@ func (s *Manager) Health() api.Health {
 // OfMachine describes the failback of a group's machine, with the next command and its place. The reason is empty if there is none.
 func (s *Manager) OfMachine(groupID string) (reason, next, at string) {
 	for _, r := range s.Unfinished() {
-		i := slices.IndexFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID })
+		i := slices.IndexFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID && m.LeftOut == "" })
 		if i < 0 {
 			continue
 		}

@@ -37,12 +37,13 @@ type Hosts interface {
 type PlanMover struct {
 	migrations *Migrator
 	hosts      Hosts
-	running    sync.Map // the keys are the plans whose cutover is running
+	running    sync.Map    // the keys are the plans whose cutover is running
+	announced  chan string // the plans for Serve
 }
 
 // NewPlanMover returns the service for the plans whose groups belong to this gateway.
 func NewPlanMover(migrations *Migrator, hosts Hosts) *PlanMover {
-	return &PlanMover{migrations: migrations, hosts: hosts}
+	return &PlanMover{migrations: migrations, hosts: hosts, announced: make(chan string, 64)}
 }
 
 // planMove is one attempt to move a plan.
@@ -57,10 +58,6 @@ type planMove struct {
 // CutoverPlan implements admin.PlanCutovers.
 func (s *PlanMover) CutoverPlan(ctx context.Context, in api.PlanCutoverRequest, report func(api.Progress)) (api.Run, error) {
 	set := s.migrations.groups
-	if !set.Proc.HasGateway() {
-		return api.Run{}, api.Advise(fmt.Errorf("%w: a cutover runs at the gateway", api.ErrUnsupported),
-			"%s", api.Step("if the gateway is lost, run here", "weir failover --plan "+shell.Word(in.Plan)))
-	}
 	if _, err := set.Cluster.Up(); err != nil {
 		return api.Run{}, err
 	}
@@ -83,9 +80,12 @@ func (p *planMove) call(ctx context.Context, r *rpc.MovePlanRequest) error {
 	defer cancel()
 	set := p.migrations.groups
 	r.Node, r.Gateway, r.Plan = p.run.Node, set.Proc.CertName, p.in.Plan
+	r.Machines, r.Hosts = p.in.Machines, p.in.Hosts
 	reply, err := rpc.NewPlansClient(set.Cluster.Conn).MovePlan(ctx, r)
 	if status.Code(err) == codes.Unimplemented {
 		err = fmt.Errorf("%w: it does not support recovery plans", rpc.ErrTooOld)
+	} else if err == nil && !p.in.All() && !reply.GetSelected() {
+		err = fmt.Errorf("%w: it can move only a whole plan", rpc.ErrTooOld)
 	}
 	if err != nil {
 		return apierr.FromCluster(err)
@@ -132,21 +132,12 @@ func (p *planMove) cutOver(ctx context.Context) error {
 		}
 	}
 	for _, x := range p.groups {
-		if err == nil && !x.pastFence() && !x.current().Active() {
-			if _, err = p.migrations.StartMigration(ctx, x.g.Name, api.MigrationStart{}); err == nil {
-				started = append(started, x.g.Name)
-			}
-		}
 		if err != nil {
 			break
 		}
-		m := x.current()
-		if m.Clone != nil || m.Handover {
-			err = api.Advise(fmt.Errorf("%w: group %s has a migration that does not go to its standby disks", api.ErrConflict, x.g.Name),
-				"%s", api.Step("to cancel that migration", "weir migrate abort "+shell.Word(x.g.Name)))
-		}
-		for _, d := range m.Disks {
-			disks = append(disks, d.ID)
+		own, isNew, refusal := p.migrateToDisks(ctx, x)
+		if disks, err = append(disks, own...), refusal; isNew {
+			started = append(started, x.g.Name)
 		}
 	}
 	if err == nil {
@@ -162,8 +153,26 @@ func (p *planMove) cutOver(ctx context.Context) error {
 	return err
 }
 
+// migrateToDisks returns the IDs of the standby disks to which a group migrates. It starts that migration if there is none.
+func (s *PlanMover) migrateToDisks(ctx context.Context, x *migration) (disks []string, started bool, _ error) {
+	if started = !x.pastFence() && !x.current().Active(); started {
+		if _, err := s.migrations.StartMigration(ctx, x.g.Name, api.MigrationStart{}); err != nil {
+			return nil, false, err
+		}
+	}
+	m := x.current()
+	if m.Clone != nil || m.Handover {
+		return nil, false, api.Advise(fmt.Errorf("%w: group %s has a migration that does not go to its standby disks", api.ErrConflict, x.g.Name),
+			"%s", api.Step("to cancel that migration", "weir migrate abort "+shell.Word(x.g.Name)))
+	}
+	for _, d := range m.Disks {
+		disks = append(disks, d.ID)
+	}
+	return disks, started, nil
+}
+
 // checkSourceStops refuses a group whose machine would keep running beside its copy.
-func (p *planMove) checkSourceStops(g *group.Group) error {
+func (s *PlanMover) checkSourceStops(g *group.Group) error {
 	hook := g.Hooks.Path(group.HookQuiesce)
 	if there, err := daemon.Exists(hook); there || err != nil {
 		return err
@@ -173,7 +182,7 @@ func (p *planMove) checkSourceStops(g *group.Group) error {
 			"install a hook as %s that stops its applications and frees its addresses", hook)
 	}
 	for _, v := range g.Path.Volumes() {
-		if host := p.hosts.AttachedTo(v.Name()); host != "" {
+		if host := s.hosts.AttachedTo(v.Name()); host != "" {
 			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s, and nothing would stop that machine before its copy starts", api.ErrConflict, v.Name(), host),
 				"shut the machine down, or install a hook that does so as %s", hook)
 		}
@@ -270,7 +279,9 @@ func (p *planMove) explain(errs []error) error {
 	return api.Advise(err, "no group was fenced, and all cutovers were rolled back; remove the cause and try again")
 }
 
-func (p *planMove) command() string { return "weir migrate cutover --plan " + shell.Word(p.in.Plan) }
+func (p *planMove) command() string {
+	return "weir migrate cutover --plan " + shell.Word(p.in.Plan) + p.in.Flags()
+}
 
 // start has the node start the machines. The node learns of the cutover with the gateway's next status report.
 func (p *planMove) start(ctx context.Context) error {

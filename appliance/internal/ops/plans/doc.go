@@ -4,6 +4,9 @@
 // A request never executes a run itself. It only records the run, together with the node that must execute it. That node's loop keeps a
 // worker for each of its unfinished runs, so a run resumes after a crash in the same way as it starts.
 //
+// A planned move waits for its cutovers before it gets a worker. Either one gateway orders them (movegateway.go), or the nodes do
+// (movenode.go).
+//
 // # Invariants
 //
 //   - Every change is a compare-and-swap in Raft. A run is started or reopened together with a change of its plan's record, so two nodes

@@ -6,26 +6,28 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// StartOrder returns the machines of a plan with the IDs of their groups. The wait of each is at least the time that it has needed to pass
-// its checks in the latest failover or move, for a site at which the checks cannot run.
-func (s *Service) StartOrder(ctx context.Context, name string) (order []api.RunMachine, _ error) {
-	p, err := s.store.get(ctx, name)
+// StartOrder returns the selected machines of a plan with the IDs of their groups. The wait of each is at least the time that it has needed
+// to pass its checks in its failover or move, for a site at which the checks cannot run.
+func (s *Service) StartOrder(ctx context.Context, name string, only api.Selection) (order []api.RunMachine, _ error) {
+	p, groups, err := s.viewOne(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	booted := map[string]float64{}
 	if r := p.lastRecovery(); r != nil && r.unfinished() {
 		return nil, busy(r)
-	} else if r != nil {
-		for _, m := range r.Machines {
-			for _, check := range m.Results {
-				booted[m.GroupID] = max(booted[m.GroupID], check.AfterSeconds)
+	}
+	selected, err := p.selected(groups, only)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range p.only(selected).Plan.Machines {
+		id, booted := p.GroupIDs[m.Group], 0.0
+		if ran := machineOf(p.holder(groups, id), id); ran != nil {
+			for _, check := range ran.Results {
+				booted = max(booted, check.AfterSeconds)
 			}
 		}
-	}
-	for _, m := range p.Plan.Machines {
-		id := p.GroupIDs[m.Group]
-		m.WaitSeconds += booted[id]
+		m.WaitSeconds += booted
 		order = append(order, api.RunMachine{PlanMachine: m, GroupID: id})
 	}
 	return order, nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/recovery/planmove"
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
@@ -54,6 +55,8 @@ type runRecord struct {
 	SkipCompare bool              `json:"skip_compare,omitempty"`
 	Dir         string            `json:"dir,omitempty"`
 	Restarted   []string          `json:"restarted,omitempty"` // IDs of the groups whose machines had run before, and keep their definitions
+
+	Cutover *planmove.Record `json:"cutover,omitempty"` // of a move that was started at a node
 }
 
 func (r *runRecord) unfinished() bool { return r.State != api.RunDone }

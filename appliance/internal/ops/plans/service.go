@@ -40,7 +40,7 @@ type hypervisorChecker interface {
 	NotRunning(ctx context.Context, run api.Run) (groupIDs []string)
 }
 
-// Service implements admin.Plans, admin.Runs and raftstore.PlanMover. It is safe for concurrent use.
+// Service implements admin.Plans, admin.Runs, admin.PlanCutovers and raftstore.PlanMover. It is safe for concurrent use.
 type Service struct {
 	proc        *daemon.Process
 	cluster     Cluster
@@ -73,6 +73,7 @@ func (s *Service) Start() {
 	if s.proc.Role == api.RoleProvider {
 		s.proc.Closers.Run("runs of recovery plans", s.supervise)
 		s.proc.Closers.Every("schedules of recovery plans", tick, s.runSchedules)
+		s.proc.Closers.Every("planned moves", tick, s.watchMoves)
 		s.proc.Closers.Run("readiness of recovery plans", s.maintain)
 	}
 }

@@ -46,6 +46,7 @@ func FailbackCommand() *cobra.Command {
 	b.remote.AddFlags(c)
 	f := c.Flags()
 	f.StringVar(&b.in.Plan, "plan", "", "all VMs of the recovery `PLAN` that run at the standby site")
+	addSelection(c, &b.in.Selection)
 	f.StringArrayVar(&b.in.To, "to", nil, "at the node: return to the `GATEWAY` of a replacement host; OLD=NEW replaces only one host")
 	f.BoolVar(&b.in.Hold, "hold", false, "at the node: only copy; repeat the command without this flag to shut the machines down")
 	f.BoolVar(&b.yes, "yes", false, "at a gateway: do not ask")
@@ -61,7 +62,7 @@ func FailbackCommand() *cobra.Command {
 }
 
 func (b *vmFailback) check(c *cobra.Command) error {
-	starts := slices.ContainsFunc([]string{"to", "hold", "yes", "dry-run", "dir", "libvirt", "release", "undo"}, c.Flags().Changed)
+	starts := slices.ContainsFunc([]string{"host", "machine", "to", "hold", "yes", "dry-run", "dir", "libvirt", "release", "undo"}, c.Flags().Changed)
 	switch {
 	case b.in.Plan != "" && b.in.Machine != "", b.in.Plan == "" && b.in.Machine == "" && (starts || b.cancel || c.Flags().Changed("plan")):
 		return fmt.Errorf("%w: give either a machine, or --plan with the name of a plan", exit.ErrUsage)
@@ -108,9 +109,11 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 		return api.Advise(errors.New("a machine may be running at neither site"), "%s", run.Action)
 	case run.Action != "" || b.in.Reclaim != "":
 	case run.Ended.IsZero():
-		return api.Advise(errors.New("a task of the failback keeps failing; it is retried until you have removed the cause"), "%s", api.Step("to see the progress", run.Command()+" --status"))
+		return api.Advise(errors.New("a task of the failback keeps failing; it is retried until you have removed the cause, or the other machines return without that one"), "%s", api.Step("to see the progress", run.Command()+" --status"))
 	case run.Stage == api.StageCanceled && !b.cancel:
 		return fmt.Errorf("the failback of %s was canceled", run.Title())
+	case len(run.LeftOut()) > 0 && !b.cancel:
+		return api.Advise(errors.New("some machines are still at the standby site"), "%s", api.Step("remove the cause, and run at node "+run.Node, run.Command()))
 	}
 	return nil
 }
@@ -207,6 +210,9 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 	for _, m := range run.Machines {
 		if u := m.Unsent; len(u.Files) > 0 {
 			notes = append(notes, api.Step(fmt.Sprintf("%s had %s of unsent writes; they are saved on its home host, as overlays of snapshot %s", m.Name, output.Size(u.Bytes), u.Snapshot), u.Files...))
+		}
+		if m.LeftOut != "" {
+			notes = append(notes, m.Name+" stays at the standby site: "+m.LeftOut)
 		}
 		if m.Error != "" {
 			notes = append(notes, m.Name+", at "+m.Error)

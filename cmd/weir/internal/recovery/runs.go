@@ -182,12 +182,17 @@ func withPlan(c *cobra.Command, plan *string, skip *[]string, own, others []stri
 // withPlanCutover adds --plan to weir migrate cutover.
 func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 	var in api.PlanCutoverRequest
-	return withPlan(c, &in.Plan, &in.Skip, []string{"skip"}, []string{"group"}, func(c *cobra.Command) error {
+	addSelection(c, &in.Selection)
+	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "host", "machine"}, []string{"group"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
 			return followRun(c, r, d, calls.CutoverPlan, in, func(run api.Run) string {
 				details := api.Step("for the checks and screenshots, run on node "+run.Node, "weir recovery report "+shell.Word(run.Plan))
+				repeat := "weir migrate cutover --plan " + shell.Word(run.Plan) + in.Flags()
+				if run.Result == api.ResultCancelled || slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return m.Point.Digest == "" }) {
+					return api.Step("not all machines were moved. Remove the cause, and repeat the command to move the others", repeat)
+				}
 				if run.Result == api.ResultFailed {
-					return api.Steps(details, api.Step("all groups are cut over. Remove the cause, or add --skip GATEWAY/GROUP, and continue", "weir migrate cutover --plan "+shell.Word(run.Plan)))
+					return api.Steps(details, api.Step("all groups are cut over. Remove the cause, or add --skip GATEWAY/GROUP, and continue", repeat))
 				}
 				return api.Steps(details, api.Step("to see whether the machines are protected again, and how they return", "weir machine list"))
 			})

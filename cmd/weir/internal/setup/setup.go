@@ -105,6 +105,11 @@ func (o *options) source(c *cobra.Command, args []string) (err error) {
 			p.Line("  weir protect list")
 			return
 		}
+		if setup.HasStandbyDirectory(c.Context()) {
+			p.Line("This source host is ready. To protect its VMs:")
+			p.Line("  weir protect vm --all")
+			return
+		}
 		p.Line("This source host is ready. To protect its VMs, name the standby host's directory:")
 		p.Line("  weir protect vm --all --standby %s", shell.Word(setup.DefaultStandby))
 	})

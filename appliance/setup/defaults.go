@@ -1,0 +1,42 @@
+package setup
+
+import (
+	"context"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+)
+
+// setStandbyDirectory gives all machines of a new cluster standby disks. It leaves a cluster alone that has groups or such a default.
+func (p *planner) setStandbyDirectory() {
+	dirs := p.node.StandbyDirectories()
+	if len(dirs) == 0 {
+		return
+	}
+	dir := dirs[len(dirs)-1] // the one that this set-up has added, if any
+	p.add(func(ctx context.Context) error {
+		return atNode(ctx, func(ctx context.Context, node *client.Client) error {
+			placement, err := client.Do(ctx, node, calls.GetPlacement, calls.None{})
+			if err != nil || placement.Groups > 0 {
+				return err
+			}
+			if d, err := client.Do(ctx, node, calls.GetDefaults, calls.None{}); err != nil || d.StandbyDirectory != "" {
+				return err
+			}
+			_, err = client.Do(ctx, node, calls.SetDefaults, calls.With[api.DefaultsSet]{Body: api.DefaultsSet{StandbyDirectory: &dir}})
+			return err
+		})
+	}, "If the cluster is new, give every machine standby disks in %s.", dir)
+}
+
+// HasStandbyDirectory reports whether the cluster of this source host is known to have a default directory for standby disks.
+func HasStandbyDirectory(ctx context.Context) bool {
+	gateway, err := client.New(client.Options{Data: servicesOf(sourceHost)[0].Data()})
+	if err != nil {
+		return false
+	}
+	defer gateway.Close()
+	d, err := client.Do(ctx, gateway, calls.GetDefaults, calls.None{})
+	return err == nil && d.StandbyDirectory != ""
+}

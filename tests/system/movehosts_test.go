@@ -1,0 +1,102 @@
+package system
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+func (s *failbackSites) expectRunning(h *failbackHost, want ...string) {
+	s.t.Helper()
+	got := strings.Fields(h.libvirt.Virsh(s.t, "list", "--name", "--state-running"))
+	if slices.Sort(got); !slices.Equal(got, want) {
+		s.t.Fatalf("%s runs %q, want %q", h.name, got, want)
+	}
+}
+
+// addStoppedVM returns when the node knows that the VM is off.
+func (s *failbackSites) addStoppedVM(name string) *tinyVM {
+	v := s.addVM(name, "raw", 4<<20, textBlocks(name))
+	s.awaitProtected(s.home, name)
+	s.home.libvirt.Virsh(s.t, "destroy", name)
+	testenv.Until(s.t, name+" is known to be off", func() bool {
+		return strings.Contains(s.weir(s.node, "machine", "list", "--json"), `"power": "off"`)
+	})
+	return v
+}
+
+// TestMoveOfTwoHosts moves a plan from the node, and fails it back one host at a time. One VM is off, and another cannot move at first.
+//
+//weir:extra
+func TestMoveOfTwoHosts(t *testing.T) {
+	s := startFailbackSites(t, testContext(t, 10*time.Minute), nil)
+	gw1, gw2 := s.home, s.addHost("gw2", virttest.Start(t))
+	db, wiki := s.addVM("db", "qcow2", 4<<20, textBlocks("db")), s.addVM("wiki", "raw", 4<<20, textBlocks("wiki"))
+	s.home = gw2
+	web, template := s.addVM("web", "raw", 4<<20, textBlocks("web")), s.addStoppedVM("template")
+	s.awaitProtected(gw1, "db", "wiki")
+	s.awaitProtected(gw2, "web")
+	s.setPlan("[[gw1/db], [gw1/wiki, gw2/web, gw2/template]]")
+	move := []string{"migrate", "cutover", "--plan", "shop"}
+	if out := declined(t, s.ctx, gw1.Daemon, 5, move...); !strings.Contains(out, "--plan shop --host gw1") {
+		t.Errorf("the refusal lacks the command for one host:\n%s", out)
+	}
+
+	hook := filepath.Join(gw1.Data, "hooks", "groups", "wiki", "quiesce")
+	s.must(os.MkdirAll(filepath.Dir(hook), 0o700))
+	s.must(os.WriteFile(hook, []byte("#!/bin/sh\nexit 1\n"), 0o700))
+	db.write(gw1, db.model, 2<<20, textBlocks("last"))
+	web.write(gw2, web.model, 2<<20, textBlocks("last"))
+	t.Log(declined(t, s.ctx, s.node, 1, move...))
+	s.expectRunning(s.standby, "gw1-db", "gw2-web")
+	s.expectRunning(gw1, "wiki")
+	s.expectRunning(gw2)
+
+	s.awaitProtected(s.standby, "db", "web")
+	s.must(os.Remove(hook))
+	wiki.write(gw1, wiki.model, 2<<20, textBlocks("after the rollback"))
+	s.weir(gw1.Daemon, append(move, "--host", "gw1")...)
+	t.Log(s.weir(s.node, move...))
+	s.expectRunning(s.standby, "gw1-db", "gw1-wiki", "gw2-web")
+	s.expectRunning(gw1)
+
+	s.failback(s.node, api.StageWaiting, "--plan", "shop", "--machine", "web")
+	s.failback(s.node, api.StageWaiting, "--plan", "shop", "--host", "gw2")
+	if done := s.failback(gw2.Daemon, api.StageDone, "--plan", "shop", "--yes"); len(done.Machines) != 2 {
+		t.Errorf("gw2 got %+v", done.Machines)
+	}
+	s.expectRunning(s.standby, "gw1-db", "gw1-wiki")
+	s.expectRunning(gw2, "web")
+	s.failback(s.node, api.StageWaiting, "--plan", "shop")
+	s.failback(gw1.Daemon, api.StageDone, "--plan", "shop", "--yes")
+	s.expectAsBefore(4)
+	web.expectHome()
+	s.expectEqual(template.image, template.model)
+	s.home = gw1
+	db.expectHome()
+	wiki.expectHome()
+}
+
+// TestFailbackOfAStoppedVMOnAClone returns a VM that a failover to an earlier point has defined, and has never started.
+//
+//weir:extra
+func TestFailbackOfAStoppedVMOnAClone(t *testing.T) {
+	s := startFailbackSites(t, testContext(t, 10*time.Minute), nil)
+	template := s.addStoppedVM("template")
+	s.setPlan("[{group: gw1/template, start: never}]")
+	s.weir(s.home.Daemon, "snapshot", "create", "template-vda@old")
+	s.weir(s.node, "failover", "--plan", "shop", "--force", "--at", "old")
+	s.expectRunning(s.standby)
+	s.failback(s.node, api.StageWaiting, "--plan", "shop")
+	s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes")
+	s.expectAsBefore(1)
+	s.expectRunning(s.home)
+	s.expectEqual(template.image, template.model)
+}
