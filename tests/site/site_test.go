@@ -106,7 +106,7 @@ func (s *site) close() {
 
 func (s *site) launch(name string, args ...string) {
 	d, err := harness.Spec{Binary: s.binary, Args: append(args, "--admin", "127.0.0.1:0", "--certs", s.named("certs/"+name)),
-		Data: s.named(name), Log: s.named(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + s.named("cache")}, MayFail: true}.Start(s.t.Context())
+		Data: s.named(name), Log: s.named(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + s.named("cache"), "GOGC=400"}, MayFail: true}.Start(s.t.Context())
 	s.must(err)
 	s.daemons[name] = d
 }

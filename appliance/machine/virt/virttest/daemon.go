@@ -73,6 +73,13 @@ fi
 exec unshare --map-user=65534 --map-group=65534 "$@"
 `
 
+// qemuConfig sends the output of QEMU directly to files, because there is no virtlogd. The filter makes libvirt read the features of a
+// new guest's processor with two monitor commands instead of several hundred, which take most of the processor time of a start.
+const qemuConfig = `stdio_handler = "file"
+security_driver = "none"
+capability_filters = ["cpu-unavailable-features"]
+`
+
 // Start starts a daemon. At the end of the test, the daemon and its guests are killed and its files are deleted.
 // The settings are further lines for its qemu.conf.
 func Start(t testing.TB, settings ...string) *Daemon {
@@ -87,8 +94,7 @@ func StartIn(t testing.TB, dir string, settings ...string) *Daemon {
 	d := &Daemon{Dir: dir, URI: "qemu+unix:///session?socket=" + filepath.Join(dir, "libvirt", "libvirt-sock")}
 	config := filepath.Join(dir, "c", "libvirt")
 	must(t, os.MkdirAll(config, 0o700))
-	// Without virtlogd, the output of QEMU goes directly to files.
-	must(t, os.WriteFile(filepath.Join(config, "qemu.conf"), []byte("stdio_handler = \"file\"\nsecurity_driver = \"none\"\n"+strings.Join(settings, "\n")+"\n"), 0o600))
+	must(t, os.WriteFile(filepath.Join(config, "qemu.conf"), []byte(qemuConfig+strings.Join(settings, "\n")+"\n"), 0o600))
 	// libvirt migrates VMs only between hosts with different UUIDs.
 	var host [16]byte
 	rand.Read(host[:])
