@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -39,6 +38,11 @@ func (s *site) awaitStandbyFiles(want ...string) {
 func (s *site) defineOther(h *host, name string) {
 	h.Define(s.t, fmt.Sprintf(`<domain type='qemu'><name>%s</name><memory unit='MiB'>16</memory><os><type arch='x86_64' machine='pc'>hvm</type></os>
 <devices>%s<driver type='raw'/><target dev='vda'/></disk></devices></domain>`, name, inFile(s.file(s.content[:1<<20]))))
+}
+
+// storePacks lists the node's store packs that have data.
+func (s *site) storePacks() string {
+	return s.run("find", s.path("p1/replica"), "-ignore_readdir_race", "-name", "*.pack", "-size", "+64k")
 }
 
 func (s *site) awaitHealthy() {
@@ -178,14 +182,10 @@ func TestRetireWithoutTheHost(t *testing.T) {
 	s.node = s.start(s.node.Spec)
 	s.awaitStandbyFiles()
 	s.awaitHealthy()
+	s.prints(".pack", s.storePacks())
 	s.weir(s.node, "machine", "retire", "web", "--keep", "none", "--yes")
 	s.await(s.node, "the group is deleted", func(st api.Status) bool { return len(st.Matching("web")) == 0 })
-	testenv.Eventually(t, "the store packs are deleted", func() error {
-		if left, _ := filepath.Glob(s.path("p1/replica/*/*/*.pack")); len(left) > 0 {
-			return fmt.Errorf("left: %v", left)
-		}
-		return nil
-	})
+	testenv.Until(t, "the store packs are deleted", func() bool { return s.storePacks() == "" })
 	s.a.gateway = s.start(s.a.gateway.Spec)
 	s.awaitDropped(s.a)
 	s.awaitReport(s.a, "was retired")

@@ -43,7 +43,7 @@ func TestGuideManyMachines(t *testing.T) {
 	page.On("gw1", s.gateway.Data)
 	page.On("p1", s.node.Data)
 	page.Replace("--check agent", "--check 'hook true'")
-	page.Replace("/srv/standby", t.TempDir())
+	weir(t, ctx, s.node, "cluster", "defaults", "--standby", t.TempDir()) // as weir setup does
 	page.Replace("protect vm ", "protect vm --libvirt "+shell.Word(source.URI)+" --scratch "+shell.Word(virttest.Dir(t))+" ")
 
 	page.Run("protect vm")

@@ -19,6 +19,9 @@ type Verdict struct {
 // Machine judges the machine of a group. It does no I/O, and does not modify f.
 func Machine(f Facts) Verdict {
 	j := newJudgement(f)
+	if j.checkRetired() {
+		return j.out
+	}
 	j.checkCopies()
 	here := j.checkPlace()
 	j.checkOperation()
@@ -79,6 +82,7 @@ func newJudgement(f Facts) *judgement {
 	if out.Power = describe.Power(m); out.Power == api.PowerOff && !out.Away {
 		out.Stopped = describe.Time(m.GetHome().GetStopped())
 	}
+	out.VMName, out.FreeAt = describe.VMName(m), describe.FreeAt(m.GetRetirement())
 	if out.Away && m.GetLive() == nil { // it left under an earlier release, and no node has a record of its disks
 		out.Live = api.MachinePlace{}
 	}

@@ -122,6 +122,9 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 	var reporting sync.Mutex
 	owners := make(map[string][]string) // names of groups, by volume
 	for _, g := range groups {
+		if err := describe.CheckNotRetired(g); err != nil {
+			return nil, err
+		}
 		f := &failover{proc: s.proc, cluster: s.cluster, in: api.FailoverRequest{Group: describe.UUID(g.GetGroup()), Disks: map[string]string{},
 			Force: in.Force, SkipCompare: in.SkipCompare}}
 		name := describe.GroupName(g)

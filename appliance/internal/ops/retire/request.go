@@ -97,7 +97,7 @@ func (s *Service) request(ctx context.Context, name string, do func(context.Cont
 		return err
 	}
 	g := cluster.GroupByID(st, found.GroupID)
-	if g.GetMachine().GetKind() == "" {
+	if g.GetMachine().GetKind() == "" && !describe.Retired(g) {
 		return fmt.Errorf("%w: the cluster does not know %s as a protected machine", api.ErrConflict, name)
 	}
 	ctx, end, err := s.Gate.Begin(ctx, gate.Op{Kind: gate.Retire, Subject: found.GroupID, Target: found.Name})
