@@ -83,7 +83,10 @@ func (s *PlanMover) cutOverOnOrder(ctx context.Context, c *planmove.Cutover) err
 	if errors.Is(err, migrate.ErrResume) {
 		err = fmt.Errorf("%w: %w", planmove.ErrLeftStopped, err)
 	}
-	if err != nil && started && !x.pastFence() {
+	if err != nil && x.pastFence() { // the advice for a single group would run its start hook
+		return api.Advise(err, "remove the cause, and repeat the move of the plan")
+	}
+	if err != nil && started {
 		err = errors.Join(err, x.abort(context.WithoutCancel(ctx)))
 	}
 	return err
