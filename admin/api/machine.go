@@ -132,7 +132,7 @@ type MachineDisk struct {
 type MachineNIC struct {
 	MAC     string   `json:"mac,omitempty" doc:"in lower case, with colons; absent: the hypervisor chooses one"`
 	Model   NICModel `json:"model" enum:"virtio,e1000e,e1000,vmxnet3,rtl8139"`
-	Network string   `json:"network,omitempty" doc:"the name of the network at the source; only a mapping at the standby site connects it to anything"`
+	Network string   `json:"network,omitempty" doc:"the name of the network at the source; the standby site decides to what it is connected"`
 
 	PortGroup string      `json:"port_group,omitempty" doc:"a mapping of NETWORK/PORT_GROUP takes precedence over one of the network"`
 	LinkDown  bool        `json:"link_down,omitempty" doc:"the interface is unplugged"`

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -104,6 +105,9 @@ func (a *attempt) findRun() error {
 	switch {
 	case last == nil:
 		a.run = p.newest(func(r *runRecord) bool { return own(r) && isDone(r) && r.At == at && r.current(a.groups) })
+		if a.run != nil { // the objective applies to this incident
+			a.run.Started = time.Now()
+		}
 	case own(last) && (at == "" || at == last.At) && (isDone(last) || !a.wantsOff(last)):
 		a.run, a.joins = last, last.unfinished()
 	case own(last) && last.unfinished():
@@ -167,11 +171,18 @@ func (a *attempt) chooseMachines(ctx context.Context, repeats bool) error {
 			leaveOut(m, fmt.Sprintf("It belongs to %s %s. To repeat that, select the machine with --machine.", elsewhere[m.GroupID].Kind, elsewhere[m.GroupID].ID))
 		case a.skipped[m.GroupID]:
 			leaveOut(m, skippedByFlag)
+		case m.Result == api.ResultFailed && a.isDown(m.GroupID): // the report keeps saying so
 		case m.Result != api.ResultSkipped:
 			leaveOut(m, notSelected)
 		}
 	}
 	return nil
+}
+
+// isDown reports whether a machine that has failed in the run is still needed, and does not run elsewhere.
+func (a *attempt) isDown(id string) bool {
+	h := a.plan.holder(a.groups, id)
+	return a.plan.memberIDs()[id] && (h == a.run || h == nil && isGone(a.groups[id]))
 }
 
 // choosePower decides which pending machines stay off. A decision stands once the group is fenced, because the host may have returned.

@@ -15,14 +15,13 @@ type Saved struct {
 	GroupIDs map[string]string `json:"group_ids"`
 
 	ExcludedIDs map[string]string `json:"excluded_ids,omitempty"`
-	Retired     []string          `json:"retired,omitempty"`
 }
 
 // Export returns the plans in this node's copy of Raft's state.
 func (s *Service) Export() (out []Saved, _ error) {
 	all, err := s.store.cached()
 	for _, p := range all {
-		out = append(out, Saved{p.Plan, p.Source, p.GroupIDs, p.ExcludedIDs, p.Retired})
+		out = append(out, Saved{p.Plan, p.Source, p.GroupIDs, p.ExcludedIDs})
 	}
 	return out, err
 }
@@ -35,8 +34,8 @@ func (s *Service) Import(ctx context.Context, all []Saved) error {
 	now := s.proc.Clock.Now()
 	for _, saved := range all {
 		record := planRecord{Plan: saved.Plan, Source: saved.Source, GroupIDs: saved.GroupIDs, Node: s.node(), Changed: now, DrillsSince: now,
-			ExcludedIDs: saved.ExcludedIDs, Retired: saved.Retired,
-			Readiness: api.Readiness{Checked: now, Problems: []string{"The plan was restored from a backup, and has not been checked since."}}}
+			ExcludedIDs: saved.ExcludedIDs,
+			Readiness:   api.Readiness{Checked: now, Problems: []string{"The plan was restored from a backup, and has not been checked since."}}}
 		_, err := s.store.replace(ctx, saved.Plan.Name, func(p *plan, _ meta.Plans) (*plan, error) { return cmp.Or(p, &plan{planRecord: record}), nil })
 		if err != nil {
 			return err

@@ -32,7 +32,7 @@ func (s *Service) DraftPlan(ctx context.Context, name, gateway string) (api.Plan
 	draft := func(nics []api.MachineNIC) *plan {
 		hypervisor := cmp.Or(slices.Sorted(maps.Keys(s.proc.Config.Hypervisors))...)
 		p := &plan{planRecord: planRecord{Plan: recoveryplan.Draft(name, hypervisor, nics, names, others), GroupIDs: ids}}
-		p.resolve(claimsOf(append(all, p)), groups)
+		s.resolve(p, claimsOf(append(all, p)), groups)
 		return p
 	}
 	members := draft(nil).memberIDs()

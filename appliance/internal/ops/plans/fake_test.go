@@ -53,6 +53,7 @@ type fakeSite struct {
 	hostProblems []string
 	off          []string // IDs of the groups whose domains are off
 	nodes        []*rpc.NodeStatus
+	hosts        []*rpc.HostRecord
 
 	mu   sync.Mutex
 	pins []*rpc.Pin
@@ -232,7 +233,7 @@ func (s *fakeSite) ChangePlans(_ context.Context, changes []*rpc.DocumentChange)
 func (s *fakeSite) Up() error                                        { return s.down }
 func (s *fakeSite) Status(context.Context) (*rpc.StatusReply, error) { return s.CachedStatus(), nil }
 func (s *fakeSite) CachedStatus() *rpc.StatusReply {
-	return proto.CloneOf(&rpc.StatusReply{Groups: s.groups, Nodes: s.nodes})
+	return proto.CloneOf(&rpc.StatusReply{Groups: s.groups, Nodes: s.nodes, Hosts: s.hosts})
 }
 func (s *fakeSite) Disks(context.Context) ([]api.Disk, error) { return s.disks, nil }
 

@@ -12,11 +12,17 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// The fixtures have every field of the documents of release 0.3.0 (docs/formats/recovery.md). None may be lost when a document is rewritten.
+// The fixtures have every field of the documents of release 0.3.0, and those for the members, power states and networks of
+// release 0.5.0 (docs/formats/recovery.md). None may be lost when a document is rewritten.
 func TestStoredDocuments(t *testing.T) {
+	checkStoredDocuments(t, "0.3.0")
+	checkStoredDocuments(t, "0.5.0")
+}
+
+func checkStoredDocuments(t *testing.T, release string) {
 	s := meta.New()
-	for key, file := range map[string]string{"plan/shop": "plan.json", "run/shop/0000000a": "drill.json", "run/shop/0000000b": "failover.json"} {
-		text, err := os.ReadFile(filepath.Join("testdata", "0.3.0", file))
+	for key, file := range map[string]string{"plan/shop": release + "/plan.json", "run/shop/0000000a": "0.3.0/drill.json", "run/shop/0000000b": release + "/failover.json"} {
+		text, err := os.ReadFile(filepath.Join("testdata", file))
 		var compact bytes.Buffer
 		if err == nil {
 			err = json.Compact(&compact, text)

@@ -58,7 +58,7 @@ func (set groupSet) byName() map[string]string {
 }
 
 // aliases is like byName, and adds the names that stay valid when a machine changes its gateway: its own name, the name of its group at
-// home, and the names in earlier, which maps them to IDs.
+// home, and the names in earlier, which maps them to IDs. The present name of a renamed VM counts last.
 func (set groupSet) aliases(earlier map[string]string) map[string]string {
 	ids := map[string]string{}
 	for id, g := range set {
@@ -76,6 +76,12 @@ func (set groupSet) aliases(earlier map[string]string) map[string]string {
 		}
 	}
 	maps.Copy(ids, set.byName())
+	all := slices.Collect(maps.Values(set))
+	for id, g := range set {
+		if name := g.GetMachine().GetHome().GetDomain(); ids[name] == "" && describe.FindMachine(all, name) == g {
+			ids[name] = id
+		}
+	}
 	return ids
 }
 

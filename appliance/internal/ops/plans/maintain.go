@@ -20,7 +20,7 @@ func (s *Service) maintain(ctx context.Context) {
 	for backoff.Sleep(ctx, maintainPoll) == nil {
 		all, _ := s.store.cached()
 		groups := groupsOf(s.cluster.CachedStatus())
-		for _, p := range resolved(all, groups) {
+		for _, p := range s.resolved(all, groups) {
 			if r := p.lastRecovery(); r != nil && r.Node == s.node() {
 				s.recordDomains(ctx, r, groups, false)
 			}

@@ -48,25 +48,25 @@ func claimsOf(all []*plan) claims {
 func (p *plan) hasAsOther(c claims, groups groupSet, id string) bool {
 	g := groups[id]
 	switch {
-	case g.GetMachine().GetKind() == "" || c.named[id] != "" || c.excluded[id]:
+	case g.GetMachine().GetKind() == "" || c.named[id] != "" || c.excluded[id] || isRetired(g):
 		return false
 	case cmp.Or(c.others[describe.HomeGateway(g)], c.others[""]) != p.name():
 		return false
 	case describe.HasLeft(g) && !describe.FailedOver(g): // after a cutover, only the plan that has moved it needs it
 		return p.newest(func(r *runRecord) bool { return r.Kind == api.RunMove && machineOf(r, id) != nil }) != nil
 	}
-	return !isRetired(g) && groups.replacement(g) == nil
+	return groups.replacement(g) == nil
 }
 
 // isRetired reports whether an operator has given up the machine of a group. A gateway that has merely lost the group has not.
 func isRetired(g *rpc.GroupStatus) bool {
 	policy := g.GetContact().GetPolicy()
-	return policy.GetRetired() && policy.GetStandby() == api.StandbyNone
+	return describe.Retired(g) || policy.GetRetired() && policy.GetStandby() == api.StandbyNone
 }
 
 // resolve brings the members of p up to date. It replaces the slices and maps that it changes, so p may be a shallow copy.
-func (p *plan) resolve(c claims, groups groupSet) {
-	if len(groups) == 0 { // the cluster's status is not known yet
+func (s *Service) resolve(p *plan, c claims, groups groupSet) {
+	if len(groups) == 0 && s.cluster.CachedStatus().GetLeader() == "" { // the groups are not known yet
 		return
 	}
 	stored, ids := slices.Collect(maps.Values(p.GroupIDs)), map[string]string{}
@@ -74,7 +74,7 @@ func (p *plan) resolve(c claims, groups groupSet) {
 	var retired, others []string
 	for _, m := range machines {
 		id := p.GroupIDs[m.Group]
-		if ids[m.Group] = id; isRetired(groups[id]) || groups[id] == nil && slices.Contains(p.Retired, id) {
+		if ids[m.Group] = id; isRetired(groups[id]) || groups[id] == nil && describe.WasRetired(s.cluster.CachedStatus(), id) {
 			retired = append(retired, id)
 		}
 	}
@@ -96,15 +96,15 @@ func (p *plan) resolve(c claims, groups groupSet) {
 		}
 	}
 	slices.SortStableFunc(machines, func(a, b api.PlanMachine) int { return a.Step - b.Step })
-	p.Plan.Machines, p.GroupIDs, p.Retired = machines, ids, retired
+	p.Plan.Machines, p.GroupIDs, p.retired = machines, ids, retired
 }
 
 // resolved returns shallow copies of the plans with their present members.
-func resolved(all []*plan, groups groupSet) (out []*plan) {
+func (s *Service) resolved(all []*plan, groups groupSet) (out []*plan) {
 	c := claimsOf(all)
 	for _, stored := range all {
 		p := *stored
-		p.resolve(c, groups)
+		s.resolve(&p, c, groups)
 		out = append(out, &p)
 	}
 	return out
@@ -122,14 +122,14 @@ func (s *Service) updatePlan(ctx context.Context, name string, groups groupSet, 
 		if err != nil {
 			return err
 		}
-		p.resolve(claimsOf(all), groups)
+		s.resolve(p, claimsOf(all), groups)
 		return change(p)
 	})
 }
 
 // members returns the plan's machines that are not retired.
 func (p *planRecord) members() []api.PlanMachine {
-	return slices.DeleteFunc(slices.Clone(p.Plan.Machines), func(m api.PlanMachine) bool { return slices.Contains(p.Retired, p.GroupIDs[m.Group]) })
+	return slices.DeleteFunc(slices.Clone(p.Plan.Machines), func(m api.PlanMachine) bool { return slices.Contains(p.retired, p.GroupIDs[m.Group]) })
 }
 
 // memberIDs returns the IDs of the groups of the members.

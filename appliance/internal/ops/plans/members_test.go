@@ -102,6 +102,25 @@ func TestPlanFollowsTheSite(t *testing.T) {
 		s.must(s.set("shop", siteFile))
 		s.expectMembers("shop:[gw/db gw/web gw/a]")
 	})
+	scenario(t, "retired machines", func(s *fakeSite) {
+		other := s.addVM("gw", "other")
+		s.must(s.set("shop", siteFile))
+		protect(s.db)
+		s.db.Machine.Retirement, other.Machine.Retirement = &rpc.Retirement{}, &rpc.Retirement{}
+		for _, s.groups = range [][]*rpc.GroupStatus{s.groups, {s.web}} { // before and after their groups are deleted
+			s.must(s.set("shop", siteFile))
+			if p := s.service.Summaries()[0]; !p.Readiness.Ready() {
+				s.t.Error(p.Readiness)
+			}
+			s.hosts = []*rpc.HostRecord{{Retired: []string{s.plan().GroupIDs["gw/db"]}}}
+		}
+		s.expectFailover(api.PlanFailoverRequest{}, "db:skip web:start")
+	})
+	scenario(t, "a renamed VM", func(s *fakeSite) {
+		s.addVM("gw", "a").Machine.Home.Domain = "b"
+		s.must(s.set("shop", shopFile+"  - b\n"))
+		s.expectFailover(api.PlanFailoverRequest{Selection: api.Selection{Machines: "b"}}, "db:skip web:skip a:start")
+	})
 	scenario(t, "a bridge disappears", func(s *fakeSite) {
 		version := s.state.Plans.Version()
 		if s.maintainOnce(); s.state.Plans.Version() != version {

@@ -27,7 +27,7 @@ func (s *Service) view(ctx context.Context) ([]*plan, groupSet, error) {
 		return nil, nil, err
 	}
 	groups, err := s.groups(ctx)
-	return resolved(all, groups), groups, err
+	return s.resolved(all, groups), groups, err
 }
 
 // viewOne is view for one plan.
@@ -78,7 +78,7 @@ func (s *Service) Summaries() (out []api.PlanSummary) {
 	}
 	all, _ := s.store.cached() // every other call reports a record that cannot be decoded
 	groups := groupsOf(s.cluster.CachedStatus())
-	for _, p := range resolved(all, groups) {
+	for _, p := range s.resolved(all, groups) {
 		out = append(out, s.summary(p, groups))
 	}
 	return out
@@ -213,7 +213,7 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 	earlier, claimed := cmp.Or(named(all, name), &plan{}), claimsOf(all)
 	ids := groups.aliases(earlier.GroupIDs)
 	for group, id := range earlier.GroupIDs { // the file stays valid after a machine was retired and purged
-		if slices.Contains(earlier.Retired, id) {
+		if slices.Contains(earlier.retired, id) {
 			ids[group] = cmp.Or(ids[group], id)
 		}
 	}
@@ -241,7 +241,7 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 		}
 		return planRecord{}, api.At("source", api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "%s; correct the file and set it again", outcome))
 	}
-	record := planRecord{Plan: parsed, Source: source, Node: s.node(), GroupIDs: map[string]string{}, ExcludedIDs: map[string]string{}, Retired: earlier.Retired}
+	record := planRecord{Plan: parsed, Source: source, Node: s.node(), GroupIDs: map[string]string{}, ExcludedIDs: map[string]string{}}
 	for _, m := range parsed.Machines {
 		record.GroupIDs[m.Group] = ids[m.Group]
 	}
@@ -249,7 +249,7 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 		record.ExcludedIDs[group] = ids[group]
 	}
 	p := &plan{planRecord: record, runs: earlier.runs}
-	p.resolve(claimsOf(append(without(all, name), p)), groups)
+	s.resolve(p, claimsOf(append(without(all, name), p)), groups)
 	return p.planRecord, nil
 }
 

@@ -33,8 +33,9 @@ type planRecord struct {
 	Stops       map[string]stop `json:"stops,omitempty"`
 
 	ExcludedIDs map[string]string `json:"excluded_ids,omitempty"` // by the name in Plan.Exclude
-	Retired     []string          `json:"retired,omitempty"`      // IDs of named groups; remembered for the time after they are purged
 	Basis       string            `json:"basis,omitempty"`        // the result of Service.basis for Readiness
+
+	retired []string // IDs of the named groups that resolve has found to be retired
 }
 
 // stop is a request to end the run with a given ID.

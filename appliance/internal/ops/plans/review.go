@@ -21,7 +21,7 @@ func (s *Service) ReviewFailover(ctx context.Context, in api.PlanFailoverRequest
 	if err != nil {
 		return api.PlanReview{}, err
 	}
-	p.resolve(claimsOf(all), groups)
+	s.resolve(p, claimsOf(all), groups)
 	a, err := s.prepareFailover(ctx, p, groups, in)
 	if err != nil {
 		return api.PlanReview{}, err
@@ -47,14 +47,16 @@ func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.Re
 	g, m := a.groups[id], machineOf(a.run, id)
 	out = api.ReviewMachine{Name: cmp.Or(g.GetMachine().GetName(), entry.Group), GroupID: id, Host: describe.HomeGateway(g), Step: entry.Step, Action: api.ReviewSkip}
 	switch {
-	case slices.Contains(a.plan.Retired, id):
+	case slices.Contains(a.plan.retired, id):
 		out.Reason = "It is retired."
-	case m != nil && succeeded(m.Result):
+	case m != nil && succeeded(m.Result) && describe.Away(g):
 		out.Action, out.Point, out.Reason = api.ReviewKeep, m.Point, "It has already been failed over."
 	case a.joins && a.wanted[id] && (m == nil || m.Explanation == notSelected):
 		out.Reason = "It is added when the running failover has finished."
 	case m != nil && m.Result == api.ResultSkipped:
 		out.Reason = m.Explanation
+	case m != nil && succeeded(m.Result):
+		out.Reason = "It has returned to its host."
 	case m == nil || !a.wanted[id]:
 		out.Reason = notSelected
 	case m.Result == api.ResultFailed:

@@ -63,7 +63,8 @@ func FailoverCommand() *cobra.Command {
 			"With --at, the machine starts from an earlier point instead. It runs on a clone at once, and the clone fills new disks\n" +
 			"in the background. The standby disks and the later points stay as they are.\n\n" +
 			"If the command is interrupted, run it again. Without arguments, it lists the groups and what each would lose.",
-		Example: "  weir failover\n  weir failover gw1 --dry-run\n  weir failover gw1\n  weir failover gw1/mail gw1/shop\n  weir failover gw1/mail --at 14:00\n  weir failover --plan shop",
+		Example: "  weir failover\n  weir failover gw1 --dry-run\n  weir failover gw1\n  weir failover gw1/mail gw1/shop\n  weir failover gw1/mail --at 14:00\n" +
+			"  weir failover --plan shop --host gw1 --dry-run\n  weir failover --plan shop",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if in.Disks, err = cli.ParsePlaces(disks); err != nil {
 				return err

@@ -96,6 +96,9 @@ func showMachineStatus(p *output.Printer, m api.MachineStatus) {
 	if m.Operation != "" {
 		p.Row("operation", m.Operation)
 	}
+	if m.Power != "" {
+		p.Row("power", m.Power)
+	}
 	p.Row("group", m.Group)
 	showPlace(p, "live place", m.Live)
 	if m.Away {

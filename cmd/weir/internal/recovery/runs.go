@@ -255,6 +255,9 @@ func failoverAdvice(c *cobra.Command, d *client.Client, in api.PlanFailoverReque
 	} else if in.At != "" {
 		again += " --at " + shell.Word(in.At)
 	}
+	for _, name := range in.Start {
+		again += " --start " + shell.Word(name)
+	}
 	for _, name := range in.LeaveOff {
 		again += " --leave-off " + shell.Word(name)
 	}
