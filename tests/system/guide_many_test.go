@@ -3,10 +3,14 @@ package system
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/target/shell"
 	"github.com/weirstor/weir/tests/guide"
@@ -58,6 +62,28 @@ func TestGuideManyMachines(t *testing.T) {
 	page.Run("drill")
 	testenv.Progress(t, "the drill has passed")
 
+	// The plan takes later VMs, of which one was never started and one is shut down just before its host.
+	for _, name := range []string{"template", "ups"} {
+		source.Define(t, fmt.Sprintf(blankDomain, name, s.file(t, name+".img", strings.Repeat("x", 1<<20))))
+	}
+	awaitPower := func(name, power string) {
+		testenv.Eventually(t, name+" is in the plan, and "+power, func() error {
+			list, err := client.Do(ctx, s.node.Client, calls.ListMachines, calls.None{})
+			if err == nil && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool {
+				return m.Name == name && m.Power == power && m.Plan == "site" && m.State == api.MachineProtected && m.Recovery.State == api.RecoveryReady
+			}) {
+				err = fmt.Errorf("%+v", list.Items)
+			}
+			return err
+		})
+	}
+	source.Virsh(t, "start", "ups")
+	awaitPower("template", api.PowerOff)
+	awaitPower("ups", api.PowerRunning)
+	source.Virsh(t, "destroy", "ups")
+	awaitPower("ups", api.PowerOff)
+	weir(t, ctx, s.node, "status", "--check")
+
 	if err := s.gateway.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -65,8 +91,13 @@ func TestGuideManyMachines(t *testing.T) {
 		source.Virsh(t, "destroy", name)
 	}
 	page.AwaitAside("p1$ weir status", 0, "…", "… has been unreachable …", "…")
+	t.Log(weir(t, ctx, s.node, "failover", "--plan", "site", "--dry-run"))
 	page.Run("failover --plan")
-	for _, name := range names {
+	if state := s.libvirt.Virsh(t, "domstate", "gw-template"); state != "shut off" {
+		t.Errorf("after the failover, the template is %s", state)
+	}
+	t.Log(weir(t, ctx, s.node, "failover", "--plan", "site", "--host", "gw", "--start", "template"))
+	for _, name := range append(names, "ups", "template") {
 		if state := s.libvirt.Virsh(t, "domstate", "gw-"+name); state != "running" {
 			t.Errorf("after the failover, machine %s is %s", name, state)
 		}

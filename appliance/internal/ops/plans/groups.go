@@ -78,7 +78,7 @@ func (set groupSet) aliases(earlier map[string]string) map[string]string {
 	maps.Copy(ids, set.byName())
 	all := slices.Collect(maps.Values(set))
 	for id, g := range set {
-		if name := g.GetMachine().GetHome().GetDomain(); ids[name] == "" && describe.FindMachine(all, name) == g {
+		if name := describe.VMName(g.GetMachine()); (ids[name] == "" || isRetired(set[ids[name]])) && describe.FindMachine(all, name) == g {
 			ids[name] = id
 		}
 	}
