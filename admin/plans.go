@@ -93,3 +93,8 @@ func (p pageSource) Plans(ctx context.Context) (api.PlanList, error) {
 func (p pageSource) Runs(ctx context.Context, plan string) ([]api.Run, error) {
 	return p.backend.Runs.Runs(ctx, plan)
 }
+
+// ReviewFailover implements web.Source.
+func (p pageSource) ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error) {
+	return p.backend.Runs.ReviewFailover(ctx, in)
+}

@@ -22,3 +22,8 @@ func vmRoutes(b VMProtector) []*route {
 		}),
 	}
 }
+
+// HostVMs implements web.Source.
+func (p pageSource) HostVMs(ctx context.Context, uri string) (api.HostVMs, error) {
+	return p.backend.VMs.HostVMs(ctx, uri)
+}

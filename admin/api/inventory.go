@@ -129,6 +129,7 @@ type MachineHost struct {
 	Gateway     string          `json:"gateway"`
 	Hostname    string          `json:"hostname,omitempty"`
 	Site        string          `json:"site,omitempty"`
+	Standby     bool            `json:"standby,omitempty" doc:"at a node: it is in the node's own site"`
 	Page        string          `json:"page,omitempty" doc:"URL of the gateway's web pages, as it reports it"`
 	Unprotected []UnprotectedVM `json:"unprotected_vms,omitempty"`
 }

@@ -12,21 +12,20 @@ import (
 
 // banners is the top of the overview and of a group's page.
 type banners struct {
-	Summary stateLabel // shown if its text is set
-	Notices []banner
+	Situation *situation
+	Summary   stateLabel // shown if its text is set
+	Notices   []banner
 }
 
 // banner is a notice on a page. ID distinguishes its elements from those of other banners.
 type banner struct {
 	api.Notice
-	ID string
+	ID             string
+	OffersFailover bool
 }
 
-// OffersFailover reports whether the banner links to the failover page.
-func (b banner) OffersFailover() bool { return b.Rule == api.RuleGatewaySilent }
-
 func (b *banners) add(n api.Notice) {
-	b.Notices = append(b.Notices, banner{n, fmt.Sprintf("notice-%s-%d", n.Rule, len(b.Notices))})
+	b.Notices = append(b.Notices, banner{n, fmt.Sprintf("notice-%s-%d", n.Rule, len(b.Notices)), n.Rule == api.RuleGatewaySilent})
 }
 
 func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
@@ -43,9 +42,12 @@ func bannersOf(h api.Health, alerts []api.Alert) (out banners) {
 	return out
 }
 
-// systemBanners returns one banner for each problem. If there is none, it says whether the groups are ready for a failover.
+// systemBanners returns the situation, and one banner for each other problem. With neither, it says whether the groups are ready for a failover.
 func systemBanners(st api.Status) banners {
 	h := st.Health
+	if s := situationOf(st); s != nil && h.State != api.HealthStarting && h.State != api.HealthStopping {
+		return s.banners(st)
+	}
 	if h.State == api.HealthOK && len(api.Notices(h, st.Alerts)) == 0 && len(st.Groups) > 0 {
 		if g := st.Glances()[0]; g.Standing == api.NeedsPerson {
 			h = api.Health{State: api.HealthDegraded, Reason: "group " + g.FullName() + " needs attention: " + g.Why}

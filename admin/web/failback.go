@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -14,7 +15,7 @@ func (s *Site) failbackPage() *page {
 	return &page{path: "/failback", file: "failback.html", nav: "machines", role: RoleViewer, parts: failbackParts,
 		open: func(_ context.Context, v *visit) error {
 			scope := v.failbackScope()
-			if (scope.Plan == "") == (scope.Machine == "") {
+			if scope == (api.FailbackScope{}) {
 				return fmt.Errorf("%w: open a failback from the page of its machine or its plan", api.ErrInvalid)
 			}
 			v.title = "Fail back " + scope.Title()
@@ -23,7 +24,10 @@ func (s *Site) failbackPage() *page {
 }
 
 func (v *visit) failbackScope() api.FailbackScope {
-	return api.FailbackScope{Plan: v.query("plan"), Machine: v.query("machine")}
+	if plan := v.query("plan"); plan != "" {
+		return api.FailbackScope{Plan: plan}
+	}
+	return api.FailbackScope{Machine: v.query("machine")}
 }
 
 // failbackPath returns the path of a failback's page, which is the same at nodes and gateways.
@@ -39,9 +43,11 @@ func canFailBack(m api.MachineStatus) bool { return m.Away && m.Kind == api.Sour
 // failbackActions says what the viewer can do next. It has no changing figures, so that a form is not replaced while it is filled in.
 type failbackActions struct {
 	Scope         api.FailbackScope
-	Away          []string      // the machines that a new failback would return; empty while one is in progress
+	Away          selection       // the machines that a new failback can return; empty while one is in progress
+	Review        *failbackReview // at a gateway that must authorize it
+	Back          *url.URL
 	Awaited       []gatewayLink // the gateways that must authorize it
-	Active        bool
+	Active, Ended bool
 	Held          bool
 	Cancelable    bool
 	AtNode, Admin bool
@@ -55,21 +61,39 @@ func failbackParts(ctx context.Context, v *visit) ([]part, error) {
 		list, err = src.MachineList()
 	}
 	if err != nil {
-		return []part{{"progress", "problem", api.ProblemOf(err)}, {"actions", "nothing", nil}, {"cancellation", "nothing", nil}}, nil
+		return []part{{"health", "nothing", nil}, {"progress", "problem", api.ProblemOf(err)}, {"actions", "nothing", nil}, {"cancellation", "nothing", nil}}, nil
 	}
 	run := latestFailback(runs, scope)
 	next := failbackActions{Scope: scope, Active: run != nil && run.Ended.IsZero(), AtNode: v.atNode(), Admin: v.viewer.MayAdminister()}
+	next.Ended, next.Back = run != nil && !next.Active, v.wayBack()
 	if next.Active {
 		next.Scope, next.Held = run.FailbackScope, run.Stage == api.StageHeld
 		next.Cancelable = slices.Contains([]string{api.StageWaiting, api.StageCopying, api.StageHeld, api.StageStopping}, run.Stage) ||
 			run.Stage == api.StageStarting && run.Action != ""
 		for _, gateway := range run.WaitsFor {
-			next.Awaited = append(next.Awaited, v.gatewayLink(list, gateway))
+			if link := v.gatewayLink(list, gateway); link.Here && next.Admin {
+				next.Review = v.reviewFailback(ctx, *run)
+			} else {
+				next.Awaited = append(next.Awaited, link)
+			}
 		}
 	} else {
-		next.Away = awayMachines(list, scope)
+		next.Away = selectionOf(awayMachines(list, scope), v.wantedFailback())
 	}
-	return []part{{"progress", "failbackrun", run}, {"actions", "failbackactions", next}, {"cancellation", "failbackcancel", next}}, nil
+	var outcome *situation
+	if next.AtNode && next.Ended && len(next.Away) == 0 {
+		outcome = v.nextStep()
+	}
+	return []part{{"health", "situation", outcome}, {"progress", "failbackrun", run}, {"actions", "failbackactions", next}, {"cancellation", "failbackcancel", next}}, nil
+}
+
+// wantedFailback returns the machines that the address names, or else those of the hosts that have returned.
+func (v *visit) wantedFailback() api.Selection {
+	wanted := v.requested()
+	if s := v.status.Situation; wanted.All() && s != nil && s.Stage == api.SiteHostBack {
+		wanted.Hosts = strings.Join(s.Hosts, ",")
+	}
+	return wanted
 }
 
 // latestFailback returns the newest failback of a scope, or nil. A machine may have returned with its plan.
@@ -82,27 +106,32 @@ func latestFailback(runs []api.FailbackRun, scope api.FailbackScope) *api.Failba
 	return nil
 }
 
-// awayMachines names the VMs of a scope that are at the standby site.
-func awayMachines(list api.MachineList, scope api.FailbackScope) (names []string) {
+// awayMachines returns the VMs of a scope that are at the standby site.
+func awayMachines(list api.MachineList, scope api.FailbackScope) (away []api.MachineStatus) {
 	for _, m := range list.Items {
 		if canFailBack(m) && (m.Name == scope.Machine || scope.Plan != "" && m.Plan == scope.Plan) {
-			names = append(names, m.Name)
+			away = append(away, m)
 		}
 	}
-	return names
+	return away
 }
 
-// failbackPreview is the confirmation of a failback at a gateway.
-type failbackPreview struct {
+// failbackReview lists what a failback would do to this host. Its form authorizes exactly that.
+type failbackReview struct {
 	api.FailbackRun
-	Dir string
+	Dir     string
+	Problem *api.Problem
 }
 
-// authorizeFragment lists what a failback would do to this host, with the form that authorizes exactly that.
-func (s *Site) authorizeFragment() *page {
-	return &page{path: "/failback/effects", file: "authorize.html", nav: "machines", role: RoleAdmin, fragment: true,
-		long: func(ctx context.Context, v *visit, _ func(api.Progress)) (any, error) {
-			run, err := s.opt.Source.PreviewFailback(ctx, v.failbackScope(), v.query("dir"))
-			return failbackPreview{run, v.query("dir")}, err
-		}}
+// reviewFailback inspects the host's VMs, which is too costly to repeat every second.
+func (v *visit) reviewFailback(ctx context.Context, run api.FailbackRun) *failbackReview {
+	review := &failbackReview{Dir: v.query("dir")}
+	var err error
+	review.FailbackRun, err = cachedCall(v, "review "+run.ID, 30*time.Second, func() (api.FailbackRun, error) {
+		return v.site.opt.Source.PreviewFailback(ctx, run.FailbackScope, review.Dir)
+	})
+	if err != nil {
+		review.Problem = api.ProblemOf(err)
+	}
+	return review
 }

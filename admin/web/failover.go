@@ -2,83 +2,120 @@ package web
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/target/shell"
 )
 
 func (s *Site) failoverPage() *page {
-	return &page{path: "/failover", file: "failover.html", nav: "failover", role: RoleViewer, parts: failoverParts,
-		open: func(_ context.Context, v *visit) error {
-			v.title = "Fail over"
-			return nil
-		}}
+	return &page{path: "/failover", file: "failover.html", nav: "failover", role: RoleViewer, open: openFailover, parts: failoverDiskParts}
 }
 
-// gatewayFailover is a gateway on the failover page.
-type gatewayFailover struct {
-	Name, Contact string
-	ID            string // for the page's elements
-	Groups        []failoverView
-	Open          []failoverView // those that can still be failed over
-	NeedsForce    bool
-	Admin         bool
+// failoverForm shows either the selection or its review, never both, so that the button cannot act on ticks that were not reviewed.
+type failoverForm struct {
+	runForm
+	Start, LeaveOff []string // the group IDs whose power state is overridden
+	Review          *failoverReview
+	Problem         *api.Problem // why there is no review
+	Change          string       // the address of the selection
+
+	HasMachines bool // there are protected machines or plans
+	HasVolumes  bool // there are attached volumes that no plan starts
 }
 
-// HasChoice reports whether the form can fail over any group. The others need a new disk first.
-func (g gatewayFailover) HasChoice() bool {
-	return slices.ContainsFunc(g.Open, func(f failoverView) bool { return len(f.Blocking()) == 0 })
+// failoverReview is a review, sorted by what happens to the machines.
+type failoverReview struct {
+	api.PlanReview
+	Rows                  []api.ReviewMachine
+	IDs                   []string // the groups that the confirmation fails over
+	Started, Off, Blocked []string
+	Kept, Skipped         []string
+	Unplanned             []string // wanted machines that are not in this plan
 }
 
-// failoverView is a group on the failover page.
-type failoverView struct{ api.Failover }
-
-// Protect returns the command that protects the machines after the failover.
-func (f failoverView) Protect() string { return api.ProtectCommand(f.Name, f.Destination()) }
-
-// WithNewDisks returns the command that writes the missing disks and fails over.
-func (f failoverView) WithNewDisks() string {
-	words := []string{"weir", "failover", f.Name}
-	for _, v := range f.Blocking() {
-		words = append(words, "--disk", v+"=/var/lib/images/"+v+".img")
+func openFailover(ctx context.Context, v *visit) error {
+	v.title = "Fail over"
+	if v.streams() { // only the disks are live
+		return nil
 	}
-	return shell.Join(words...)
+	wanted, reviews := v.wantedFailover()
+	form := failoverForm{Start: v.queryList("start"), LeaveOff: v.queryList("leave_off")}
+	list, _ := v.site.opt.Source.MachineList() // runForm reports the error
+	form.HasMachines = len(v.status.Plans) > 0 || slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" })
+	form.HasVolumes = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool {
+		plan, _ := api.PlanOf(v.status.Plans, g.ID)
+		return plan == "" && len(g.Volumes) > 0 && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.GroupID == g.ID && m.Kind != "" })
+	})
+	var err error
+	if form.runForm, err = v.runForm(ctx, wanted); form.Plan != nil && reviews && v.viewer.MayAdminister() {
+		form.Review, err = v.reviewFailover(ctx, form, wanted, list)
+	}
+	if err != nil {
+		form.Problem = api.ProblemOf(v.explainOutage(err))
+	}
+	query := v.http.URL.Query()
+	query.Set("choose", "1")
+	form.Change = "/failover?" + query.Encode()
+	v.model = form
+	return nil
 }
 
-// failoverParts returns two parts for each gateway. The second has no changing figures, so that its form is replaced only when the
-// choices change.
-func failoverParts(ctx context.Context, v *visit) (parts []part, _ error) {
-	list, err := cachedCall(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
-	switch {
-	case err != nil:
-		return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
-	case len(list) == 0:
-		return []part{{"empty", "nofailovers", nil}}, nil
-	}
-	for _, g := range byGateway(list) {
-		g.Admin = v.viewer.MayAdminister()
-		parts = append(parts, part{"groups-" + g.ID, "failovergroups", g}, part{"acts-" + g.ID, "failoveracts", g})
-	}
-	return parts, nil
-}
-
-// byGateway divides a list that is sorted by name.
-func byGateway(list []api.Failover) (out []gatewayFailover) {
-	for _, f := range list {
-		if len(out) == 0 || out[len(out)-1].Name != f.Gateway {
-			out = append(out, gatewayFailover{Name: f.Gateway, ID: fmt.Sprint(len(out))})
-		}
-		g := &out[len(out)-1]
-		g.Groups = append(g.Groups, failoverView{f})
-		if f.Contact != api.GatewayMoved { // a group that has left says nothing about the gateway
-			g.Contact = f.Contact
-		}
-		if f.State == api.FailoverStandby && !f.Retired || f.State == api.FailoverFenced {
-			g.Open, g.NeedsForce = append(g.Open, failoverView{f}), g.NeedsForce || f.NeedsForce()
+// wantedFailover returns the machines that the address names, or else those that the situation advises, and whether to review them at once.
+func (v *visit) wantedFailover() (wanted api.Selection, reviews bool) {
+	wanted = v.requested()
+	if s := v.status.Situation; wanted.All() && s != nil && s.Step == api.StepFailOver {
+		if s.Stage == api.SiteHostLost {
+			wanted.Hosts = strings.Join(s.Hosts, ",")
+		} else {
+			wanted.Machines = strings.Join(s.Machines, ",")
 		}
 	}
-	return out
+	return wanted, !wanted.All() && v.query("choose") == ""
+}
+
+// reviewFailover returns nil if the plan has none of the wanted machines.
+func (v *visit) reviewFailover(ctx context.Context, form failoverForm, wanted api.Selection, list api.MachineList) (*failoverReview, error) {
+	var ids []string
+	for _, m := range form.members {
+		if selects(wanted, m) {
+			ids = append(ids, m.GroupID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	review, err := v.site.opt.Source.ReviewFailover(ctx, api.PlanFailoverRequest{Plan: form.Plan.Name, PlanPoints: form.Points,
+		Selection: api.Selection{Machines: strings.Join(ids, ",")}, Start: form.Start, LeaveOff: form.LeaveOff})
+	if err != nil {
+		return nil, err
+	}
+	out := &failoverReview{PlanReview: review}
+	for _, m := range review.Machines {
+		out.add(m)
+	}
+	for _, m := range list.Items {
+		if selects(wanted, m) && !slices.Contains(ids, m.GroupID) && !m.Away && m.State != api.MachineRetired {
+			out.Unplanned = append(out.Unplanned, m.Name)
+		}
+	}
+	return out, nil
+}
+
+func (r *failoverReview) add(m api.ReviewMachine) {
+	switch m.Action {
+	case api.ReviewKeep:
+		r.Kept = append(r.Kept, m.Name)
+		return
+	case api.ReviewSkip:
+		r.Skipped = append(r.Skipped, m.Name)
+		return
+	case api.ReviewStart:
+		r.Started, r.IDs = append(r.Started, m.Name), append(r.IDs, m.GroupID)
+	case api.ReviewDefine:
+		r.Off, r.IDs = append(r.Off, m.Name), append(r.IDs, m.GroupID)
+	default:
+		r.Blocked = append(r.Blocked, m.Name)
+	}
+	r.Rows = append(r.Rows, m)
 }

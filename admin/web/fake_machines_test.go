@@ -24,7 +24,27 @@ func (f *fake) MachineList() (api.MachineList, error) { return f.machines, nil }
 func (f *fake) FailbackRuns(context.Context) ([]api.FailbackRun, error) { return f.failbacks, nil }
 
 func (f *fake) DraftPlan(_ context.Context, name string) (api.PlanSet, error) {
-	return api.PlanSet{Source: "name: " + name + "\nsteps: []\n"}, nil
+	return api.PlanSet{Source: "name: " + name + "\nsteps: []\n", Plan: &api.RecoveryPlan{Networks: map[string]string{"br0.20": "br20"},
+		Machines: []api.PlanMachine{{Group: "gw1/web0", Step: 1, Other: true}}, Others: &api.PlanOthers{PlanMachine: api.PlanMachine{Step: 1}}}}, nil
+}
+
+func (f *fake) HostVMs(context.Context, string) (api.HostVMs, error) {
+	return api.HostVMs{Items: []api.HostVM{{Name: "db", UUID: "u1", Selectable: true}, {Name: "mail", UUID: "u2", Selectable: true},
+		{Name: "old", UUID: "u3", Note: "it is outdated"}}}, nil
+}
+
+func (f *fake) ReviewFailover(_ context.Context, in api.PlanFailoverRequest) (out api.PlanReview, _ error) {
+	for _, m := range f.machines.Items {
+		row := api.ReviewMachine{Name: m.Name, GroupID: m.GroupID, Action: api.ReviewStart, Point: api.Point{Time: time.Unix(1700059400, 0)},
+			Networks: []api.ReviewNetwork{{Name: "dmz", Bridge: "br1"}}}
+		if !selects(in.Selection, m) {
+			row.Action = api.ReviewSkip
+		} else if m.Power == api.PowerOff {
+			row.Action = api.ReviewDefine
+		}
+		out.Machines = append(out.Machines, row)
+	}
+	return out, nil
 }
 
 func (f *fake) PreviewRestore(_ context.Context, machine string, _ api.MachineRestore) (api.MachineRestored, error) {
@@ -40,6 +60,7 @@ func (f *fake) PreviewFailback(_ context.Context, scope api.FailbackScope, _ str
 func withMachines(role api.Role, n int) *fake {
 	f := &fake{status: manyGroups(n)}
 	f.status.Role = role
+	f.status.Situation = &api.Situation{Stage: api.SiteProtected, Level: "info", Text: fmt.Sprint(n, " machines are protected.")}
 	f.machines.Hosts = []api.MachineHost{{Gateway: "gw1", Hostname: "kvm1", Page: "https://gw1.example:8480/"}}
 	home := api.MachinePlace{Gateway: "gw1", Host: "kvm1"}
 	for i := range n {

@@ -15,8 +15,14 @@ var failedDrill = api.Run{
 }
 
 func (f *fake) Plans(context.Context) (api.PlanList, error) {
+	groups := []api.PlanGroup{{Name: "a/main", ID: "a", Passed: api.Point{Time: time.Unix(1e9, 0)}}}
+	for _, m := range f.machines.Items {
+		if m.Plan == "shop" {
+			groups = append(groups, api.PlanGroup{Name: m.Group, ID: m.GroupID})
+		}
+	}
 	return api.PlanList{Unplanned: []string{"b/main"}, Items: []api.PlanStatus{{PlanSummary: api.PlanSummary{Name: "shop", LastDrill: &failedDrill.RunSummary,
-		Groups:    []api.PlanGroup{{Name: "a/main", Passed: api.Point{Time: time.Unix(1e9, 0)}}},
+		Groups:    groups,
 		Readiness: api.Readiness{Checked: time.Unix(1e9, 0), Problems: []string{"Hypervisor kvm1 has no bridge br20."}}}}}}, nil
 }
 

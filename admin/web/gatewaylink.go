@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -13,6 +14,35 @@ type gatewayLink struct {
 	Name string
 	Here bool   // it is this daemon
 	Base string // the scheme and host of another daemon; empty if the browser cannot reach it
+	back string // the page that has the link
+}
+
+// Address returns the address of a page at the gateway. At another daemon, that page gets a link back.
+func (l gatewayLink) Address(path string) string {
+	u, err := url.Parse(l.Base + path)
+	if err != nil || l.Here {
+		return path
+	}
+	u.RawQuery = strings.TrimPrefix(u.RawQuery+"&back="+url.QueryEscape(l.back), "&")
+	return u.String()
+}
+
+// ownAddress returns the path and query of the page, which are the same for its stream.
+func (v *visit) ownAddress() string {
+	u, query := *v.http.URL, v.http.URL.Query()
+	query.Del("layout")
+	u.RawQuery = query.Encode()
+	return u.RequestURI()
+}
+
+// wayBack returns the page of another console from which the user has come, or nil. A gateway cannot verify that address, so it never
+// redirects to it, and names its host in the link.
+func (v *visit) wayBack() *url.URL {
+	u, err := url.Parse(v.query("back"))
+	if err != nil || v.atNode() || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
+		return nil
+	}
+	return u
 }
 
 // gatewayLink returns the link to a gateway. Unless the browser runs on the same computer, a loopback address would lead to the wrong daemon.
@@ -30,7 +60,11 @@ func (v *visit) gatewayLink(list api.MachineList, name string) gatewayLink {
 	if net.ParseIP(u.Hostname()).IsUnspecified() {
 		u.Host = net.JoinHostPort(list.Hosts[i].Hostname, u.Port())
 	}
-	own := url.URL{Host: v.http.Host}
+	own := url.URL{Scheme: "http", Host: v.http.Host}
+	if v.http.TLS != nil {
+		own.Scheme = "https"
+	}
+	link.back = own.String() + v.ownAddress()
 	if !isLoopback(u.Hostname()) || isLoopback(own.Hostname()) && own.Port() != u.Port() {
 		link.Base = u.Scheme + "://" + u.Host
 	}

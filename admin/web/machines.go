@@ -15,11 +15,13 @@ import (
 // machineRowsMax limits each table of the page Machines, which the browser lays out again every second.
 const machineRowsMax = 100
 
-// firstPage serves the machines if there are any, and otherwise the overview of the storage.
+// firstPage serves the machines if there are any or they are the next step, and otherwise the overview of the storage.
 func (s *Site) firstPage(machines, overview http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		list, _ := s.opt.Source.MachineList() // the overview explains a daemon that has not started
-		if slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" }) ||
+		st := s.opt.Source.Status()
+		newSite := st.Role == api.RoleProvider && len(list.Hosts) > 0 && st.Situation != nil && st.Situation.Stage == api.SiteEmpty
+		if newSite || slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" }) ||
 			slices.ContainsFunc(list.Hosts, func(h api.MachineHost) bool { return len(h.Unprotected) > 0 }) {
 			machines.ServeHTTP(w, r)
 		} else {
@@ -41,6 +43,7 @@ type machineRow struct {
 	api.MachineStatus
 	Word   stateLabel
 	AtNode bool
+	Notes  []string // the reason for the state, and the other problems
 }
 
 var machineMarks = map[api.MachineState]string{api.MachineProtected: "ok", api.MachineRetired: "idle", api.MachineOverdue: "bad",
@@ -48,7 +51,28 @@ var machineMarks = map[api.MachineState]string{api.MachineProtected: "ok", api.M
 
 func (v *visit) machineRow(m api.MachineStatus) machineRow {
 	text := strings.ReplaceAll(string(cmp.Or(m.State, api.MachineUnknown)), "-", " ")
-	return machineRow{m, stateLabel{cmp.Or(machineMarks[m.State], "warn"), sentence(text)}, v.atNode()}
+	row := machineRow{MachineStatus: m, Word: stateLabel{cmp.Or(machineMarks[m.State], "warn"), sentence(text)}, AtNode: v.atNode()}
+	if s := v.status.Situation; s != nil && s.Stage == api.SiteHostLost && !m.Away && m.State == api.MachineUnprotected && slices.Contains(s.Hosts, m.Live.Gateway) {
+		row.Word.Text = "Host unreachable" // its recovery points are intact
+		return row
+	}
+	if m.Reason != "" {
+		row.Notes = append(row.Notes, m.Reason)
+	}
+	for _, p := range m.Recovery.Problems {
+		if p.Text != m.Reason {
+			row.Notes = append(row.Notes, p.Text)
+		}
+	}
+	return row
+}
+
+// Host names the place of the machine.
+func (m machineRow) Host() string {
+	if m.Away {
+		return "standby site"
+	}
+	return cmp.Or(m.Live.Gateway, m.Live.Where())
 }
 
 // NeedsAttention reports whether the machine is neither protected nor retired.
@@ -70,7 +94,6 @@ type inventory struct {
 	VMs  []unprotectedRow
 
 	All, Attention, Unprotected int // counted without regard to the search
-	Noted                       int // likewise: machines with a problem that does not change their state
 	Omitted                     int // matches that have no row
 	Attached                    int // groups of volumes that belong to no machine
 
@@ -91,10 +114,8 @@ func (v *visit) inventory(list api.MachineList) inventory {
 		hasMachine[m.GroupID] = true
 		if row.NeedsAttention() {
 			out.Attention++
-		} else if len(m.Recovery.Problems) > 0 {
-			out.Noted++
 		}
-		if matches(m.Name, m.Live.Where(), m.Live.Host, m.Live.Domain, m.Plan, row.Word.Text) {
+		if matches(m.Title(), m.Name, row.Host(), m.Live.Where(), m.Live.Host, m.Live.Domain, m.Plan, row.Word.Text) {
 			out.Rows = append(out.Rows, row)
 		}
 	}
@@ -121,21 +142,12 @@ func (v *visit) inventory(list api.MachineList) inventory {
 	return out
 }
 
-// banners returns the system's banners. They report no problems only if the rows show none.
+// banners returns the system's banners. They do not report that all is well while a VM is unprotected.
 func (in inventory) banners(st api.Status) banners {
 	out := systemBanners(st)
-	switch {
-	case out.Summary.Mark != "ok":
-	case in.Attention > 0:
-		out.Summary = stateLabel{"warn", english.Plural(in.Attention, "machine needs", "machines need") + " attention."}
-	case in.Stale:
-		out.Summary = stateLabel{"warn", "The cluster does not answer."}
-	case in.Unprotected > 0:
-		out.Summary = stateLabel{"warn", english.Plural(in.Unprotected, "VM is", "VMs are") + " not protected."}
-	case in.Noted > 0:
-		out.Summary = stateLabel{"warn", english.Plural(in.Noted, "machine has", "machines have") + " a warning."}
-	case in.All > 0:
-		out.Summary.Text = "No problems."
+	if s := out.Situation; s != nil && s.Stage == api.SiteProtected && in.Unprotected > 0 {
+		s.Mark, s.Text = "warn", strings.TrimSuffix(s.Text, ".")+", but "+english.Plural(in.Unprotected, "VM is", "VMs are")+" not."
+		s.Label, s.Link = "Select VMs to protect", "/protect"
 	}
 	return out
 }
@@ -151,7 +163,12 @@ func machinesParts(_ context.Context, v *visit) ([]part, error) {
 	if steps, incomplete := nextStepsOf(v.status, hasReceivers(v)); incomplete {
 		next = part{"next", "nextsteps", steps}
 	}
-	return []part{{"health", "banners", in.banners(v.status)}, {"activity", "activity", activityOf(v.status, "")}, table, next}, nil
+	top, busy := in.banners(v.status), activityOf(v.status, "")
+	if s := top.Situation; s != nil { // its button leads to the same page
+		busy.Failbacks = slices.DeleteFunc(busy.Failbacks, func(r api.FailbackRun) bool { return s.Link == failbackPath(r.FailbackScope) })
+		busy.Runs = slices.DeleteFunc(busy.Runs, func(r api.RunSummary) bool { return strings.HasSuffix(s.Link, "/runs/"+r.ID) })
+	}
+	return []part{{"health", "banners", top}, {"activity", "activity", busy}, table, next}, nil
 }
 
 // activity lists the drills, failovers and failbacks that are in progress.

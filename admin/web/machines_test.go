@@ -32,13 +32,13 @@ func expectPage(t *testing.T, site http.Handler, path string, texts ...string) {
 func TestMachinesPage(t *testing.T) {
 	f := withMachines(api.RoleProvider, 400)
 	site := newSite(t, f)
-	expectPage(t, site, "/", "<h1>Machines", "No problems", "gateway gw1", "up to 12s", "passed", "Show 300 more", `!href="/volumes"`)
+	expectPage(t, site, "/", "<h1>Machines", "situation ok", "400 machines are protected.", ">gw1<", "up to 12s", "passed", "Show 300 more", `!href="/volumes"`)
 	expectPage(t, site, "/overview", `href="/volumes"`)
 	f.machines.Hosts[0].Unprotected = []api.UnprotectedVM{{Name: "a&b"}}
-	expectPage(t, site, "/", "1 VM is not protected", "!No problems", "https://gw1.example:8480/protect?vm=a%26b")
+	expectPage(t, site, "/", "but 1 VM is not.", "!situation ok", "https://gw1.example:8480/protect?vm=a%26b")
 	f.machines.Items[399].State = api.MachineOverdue
-	expectPage(t, site, "/", "1 machine needs attention", ">web399<", ">web0<")
-	expectPage(t, site, "/machines?find=KVM1+web25", "1 machine needs attention", ">web250<", "!>web399<", "!a&amp;b")
+	expectPage(t, site, "/", "of which 1 needs attention", ">web399<", ">web0<")
+	expectPage(t, site, "/machines?find=KVM1+web25", "of which 1 needs attention", ">web250<", "!>web399<", "!a&amp;b")
 	expectPage(t, site, "/machines?all=1", ">web398<")
 }
 
@@ -68,9 +68,9 @@ func TestOnlyActionsThatApply(t *testing.T) {
 	expectPage(t, site, "/machines/g0/restore?point=500&as=old", "The original is not changed", `!name="stop"`)
 	expectPage(t, site, "/groups/g0/points/500", "/machines/g0?point=500", "!Revert the volume")
 	expectPage(t, site, "/volumes/vm0", "Sensitivity", "!Attach it", "!Grow to", "!Move the volume")
-	expectPage(t, site, "/protect?vm=db", "POST /api/v1/vms", `value="db"`)
+	expectPage(t, site, "/protect?vm=db", "POST /api/v1/vms", "checked> db", `"joined"> mail`, "it is outdated", `!value="u3"`)
 	f.viewer.Role = RoleOperator
-	for _, path := range []string{"/machines/g0/restore?point=500", "/failback/effects?plan=shop", "/plan-editor?name=shop"} {
+	for _, path := range []string{"/machines/g0/restore?point=500", "/plan-editor?name=shop"} {
 		expectPage(t, site, path, "needs the role admin")
 	}
 	f.viewer.Role = RoleViewer
@@ -81,7 +81,8 @@ func TestOnlyActionsThatApply(t *testing.T) {
 
 func TestPlanEditor(t *testing.T) {
 	site := newSite(t, withMachines(api.RoleProvider, 1))
-	expectPage(t, site, "/plan-editor?name=mail", "New plan mail", "PUT /api/v1/recovery/plans/mail", "name: mail")
+	expectPage(t, site, "/plan-editor", "New plan site", "Step of web0", "With all other machines", "others-step", "selected>Step 1", `data-network="br0.20" value="br20"`)
+	expectPage(t, site, "/plan-editor?name=mail&file=1", "New plan mail", "PUT /api/v1/recovery/plans/mail", "name: mail")
 	expectPage(t, site, "/plan-editor?name=shop", "Edit plan shop", "!steps: []")
 }
 
@@ -95,9 +96,10 @@ func TestFailbackPage(t *testing.T) {
 	expectPage(t, atNode, path, "Start failback")
 	runs := []api.FailbackRun{{FailbackScope: api.FailbackScope{Plan: "shop"}, Stage: api.StageWaiting, WaitsFor: []string{"gw1"}, Machines: []api.FailbackMachine{{Name: "web0"}}}}
 	node.failbacks, gateway.failbacks = runs, runs
-	expectPage(t, atNode, path, "https://gw1.example:8480"+path, "Cancel failback", "!Start failback", "!Review failback")
-	expectPage(t, atGateway, "/failback?machine=web0", `name="plan" value="shop"`, "Review failback")
-	expectPage(t, atGateway, "/failback/effects?plan=shop", "is powered off", `value="7/digest"`, `data-confirm="shop"`)
+	expectPage(t, atNode, path, "https://gw1.example:8480"+path, "Cancel failback", "!Start failback", "!Authorize failback")
+	expectPage(t, atGateway, "/failback?machine=web0", "is powered off", `name="plan" value="shop"`, `value="7/digest"`, `data-confirm="shop"`)
+	gateway.viewer.Role = RoleOperator
+	expectPage(t, atGateway, path, "need the role admin", "!is powered off")
 	runs[0].Stage, runs[0].WaitsFor = api.StageHeld, nil
 	expectPage(t, atNode, path, "Shut down and switch")
 	runs[0].Stage = api.StageStarting
@@ -125,7 +127,7 @@ func TestFailoverIsOfferedUntilItHasSucceeded(t *testing.T) {
 	}{{api.ResultFailed, true, true}, {api.ResultPassed, true, false}, {api.ResultPassed, false, true}} {
 		f.machines.Items[0].Away = c.away
 		runs := []api.Run{failedDrill, {RunSummary: api.RunSummary{Kind: api.RunFailover, Result: c.result}}}
-		if offered := !v.planForms(plan, runs).FailedOver; offered != c.offered {
+		if offered := !v.planActions(plan, runs).FailedOver; offered != c.offered {
 			t.Errorf("%+v: offered is %v", c, offered)
 		}
 	}

@@ -29,6 +29,8 @@ func nextStepsOf(st api.Status, hasReceivers bool) (_ nextSteps, some bool) {
 	case provider && len(st.Groups) == 0:
 		n.Gateway = st.Addresses.Provider
 		return n, true
+	case provider && len(st.Volumes) == 0 && st.Situation != nil:
+		return n, false
 	case len(st.Volumes) == 0:
 		n.Machine = !slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Protection != nil })
 		return n, n.Machine
@@ -42,6 +44,9 @@ func nextStepsOf(st api.Status, hasReceivers bool) (_ nextSteps, some bool) {
 	n.Plan = provider && len(st.Plans) == 0
 	if i := slices.IndexFunc(st.Plans, func(p api.PlanSummary) bool { return p.LastDrill == nil }); i >= 0 {
 		n.Drill = st.Plans[i].Name
+	}
+	if st.Situation != nil { // it leads through these steps
+		n.Plan, n.Drill = false, ""
 	}
 	n.Receiver = !hasReceivers
 	return n, n != nextSteps{AtProvider: provider}

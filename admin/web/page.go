@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -95,7 +96,8 @@ type layoutData struct {
 	Nav    string
 	Model  any
 	Parts  []rendered
-	Layout string // see visit.layout
+	Layout string   // see visit.layout
+	Back   *url.URL // see visit.wayBack
 
 	Scope siteScope
 }
@@ -158,7 +160,7 @@ func (v *visit) begin(ctx context.Context) error {
 
 // show renders the parts and the frame around them.
 func (v *visit) show(ctx context.Context) (layoutData, error) {
-	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model, Scope: v.scope()}
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: v.title, Nav: v.page.nav, Model: v.model, Scope: v.scope(), Back: v.wayBack()}
 	if v.page.parts == nil {
 		return sh, nil
 	}
@@ -219,6 +221,6 @@ func (s *Site) serveError(w http.ResponseWriter, v *visit, err error) {
 	if p.Status >= http.StatusInternalServerError && !errors.Is(err, api.ErrUnsupported) && !errors.Is(err, api.ErrUnavailable) {
 		s.opt.Fail(v.http, err)
 	}
-	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p, Scope: v.scope()}
+	sh := layoutData{Status: v.status, Viewer: v.viewer, Title: p.Title, Nav: v.page.nav, Model: p, Scope: v.scope(), Back: v.wayBack()}
 	s.write(w, v.http, s.problem, sh, p.Status, v.page.fragment)
 }

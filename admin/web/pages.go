@@ -8,7 +8,7 @@ func (s *Site) allPages() []*page {
 		s.machineFilesPage(), s.retireFragment(), s.reportPage(), s.defaultsFragment(),
 		s.clusterPage(), s.pairPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),
 		s.settingsPage(), s.failoverPage(), s.manualPage(),
-		s.recoveryPage(), s.planPage(), s.runPage(), s.planEditorPage(),
-		s.machinesPage(), s.machinePage(), s.protectPage(), s.restoreFragment(), s.failbackPage(), s.authorizeFragment(),
+		s.recoveryPage(), s.planPage(), s.runPage(), s.planEditorPage(), s.drillPage(), s.movePage(),
+		s.machinesPage(), s.machinePage(), s.protectPage(), s.restoreFragment(), s.failbackPage(),
 	}
 }

@@ -2,30 +2,58 @@ package web
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
-// protectForm has the initial values of the form that protects a VM. At a node, it has only the links to the gateways.
+// protectForm is the list in which a host's VMs are ticked.
 type protectForm struct {
-	Name, Libvirt string
-	Standby       api.ProtectionStandby // that of another machine
-	Gateways      []gatewayLink
+	api.HostVMs
+	Only    string                // the one VM that the address asks for
+	Standby api.ProtectionStandby // that of another machine
+	Problem *api.Problem          // why the VMs cannot be listed
+	Done    bool                  // the form was submitted, and the user has come from a node
+}
+
+// Ticked reports whether a VM is selected at first. One whose protection was stopped is not.
+func (f protectForm) Ticked(vm api.HostVM) bool {
+	return vm.Name == f.Only || f.Only == "" && vm.Note == ""
+}
+
+// Offers reports whether any VM can be selected.
+func (f protectForm) Offers() bool {
+	return slices.ContainsFunc(f.Items, func(vm api.HostVM) bool { return vm.Selectable })
+}
+
+// sourceHost is a host on a node's page for protecting machines.
+type sourceHost struct {
+	Link                  gatewayLink
+	Machines, Unprotected int
+	Next                  bool // it is the first that protects nothing
+}
+
+type sourceHosts struct {
+	Items    []sourceHost
+	Complete bool // each protects a machine
 }
 
 func (s *Site) protectPage() *page {
-	return &page{path: "/protect", file: "protect.html", nav: "machines", role: RoleViewer, open: openProtect}
+	return &page{path: "/protect", file: "protect.html", nav: "machines", role: RoleViewer, open: openProtect, parts: protectParts}
 }
 
-func openProtect(_ context.Context, v *visit) error {
-	list, err := v.site.opt.Source.MachineList()
-	form := protectForm{Name: v.query("vm")}
-	for _, h := range list.Hosts {
-		form.Gateways = append(form.Gateways, v.gatewayLink(list, h.Gateway))
-		for _, vm := range h.Unprotected {
-			if vm.Name == form.Name || form.Libvirt == "" {
-				form.Libvirt = vm.Libvirt
+func openProtect(ctx context.Context, v *visit) error {
+	form := protectForm{Only: v.query("vm"), Done: v.query("done") != "" && v.wayBack() != nil}
+	if !v.atNode() && !v.streams() && !form.Done && v.viewer.MayAdminister() {
+		uri := v.query("libvirt")
+		for _, vm := range v.status.UnprotectedVMs {
+			if uri == "" && vm.Name != "" && vm.Name == form.Only {
+				uri = vm.Libvirt
 			}
+		}
+		var err error
+		if form.HostVMs, err = v.site.opt.Source.HostVMs(ctx, uri); err != nil {
+			form.Problem = api.ProblemOf(err)
 		}
 	}
 	for _, p := range v.status.Protections() {
@@ -33,6 +61,31 @@ func openProtect(_ context.Context, v *visit) error {
 			form.Standby = *p.Standby
 		}
 	}
-	v.title, v.model = "Protect a machine", form
-	return err
+	v.title, v.model = "Protect machines", form
+	return nil
+}
+
+func protectParts(_ context.Context, v *visit) ([]part, error) {
+	if !v.atNode() {
+		return nil, nil
+	}
+	list, err := v.site.opt.Source.MachineList()
+	if err != nil {
+		return []part{{"hosts", "problem", api.ProblemOf(err)}}, nil
+	}
+	machines, hosts := map[string]int{}, sourceHosts{Complete: true}
+	for _, m := range list.Items {
+		if m.State != api.MachineRetired {
+			machines[m.Home.Gateway]++
+		}
+	}
+	for _, h := range list.Hosts {
+		n := machines[h.Gateway]
+		if h.Standby && n == 0 {
+			continue
+		}
+		hosts.Items = append(hosts.Items, sourceHost{v.gatewayLink(list, h.Gateway), n, len(h.Unprotected), hosts.Complete && n == 0})
+		hosts.Complete = hosts.Complete && n > 0
+	}
+	return []part{{"hosts", "sourcehosts", hosts}}, nil
 }

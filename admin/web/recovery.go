@@ -41,27 +41,22 @@ func (s *Site) planPage() *page {
 		}}
 }
 
-// planForms has what the forms of a plan's page show. It has no changing figures, so that a form is not replaced while it is filled in.
-type planForms struct {
-	Name    string
-	Drilled time.Time // of the points that have passed a drill
-	Viewer  Viewer
-
-	Away       []string // its VMs at the standby site
-	FailedOver bool     // all its machines have started there
+// planActions says which operations a plan's page offers.
+type planActions struct {
+	Name       string
+	Viewer     Viewer
+	Away       bool // some of its VMs are at the standby site
+	FailedOver bool // all its machines have started there
 }
 
-func (v *visit) planForms(p api.PlanStatus, runs []api.Run) planForms {
-	f := planForms{Name: p.Name, Drilled: p.DrilledPoints(), Viewer: v.viewer}
-	if p.Active != nil && p.Active.Kind != api.RunDrill {
-		return f // the form shows the progress of the failover
-	}
+func (v *visit) planActions(p api.PlanStatus, runs []api.Run) planActions {
 	list, _ := v.site.opt.Source.MachineList() // without it, the failover remains on offer
-	f.Away = awayMachines(list, api.FailbackScope{Plan: p.Name})
-	if i := slices.IndexFunc(runs, func(r api.Run) bool { return r.Kind != api.RunDrill }); i >= 0 && len(f.Away) == len(p.Groups) {
-		f.FailedOver = runs[i].Result == api.ResultPassed || runs[i].Result == api.ResultStarted
+	away := len(awayMachines(list, api.FailbackScope{Plan: p.Name}))
+	a := planActions{Name: p.Name, Viewer: v.viewer, Away: away > 0}
+	if i := slices.IndexFunc(runs, func(r api.Run) bool { return r.Kind != api.RunDrill }); i >= 0 && away == len(p.Groups) {
+		a.FailedOver = runs[i].Result == api.ResultPassed || runs[i].Result == api.ResultStarted
 	}
-	return f
+	return a
 }
 
 func planParts(ctx context.Context, v *visit) ([]part, error) {
@@ -82,33 +77,12 @@ func planParts(ctx context.Context, v *visit) ([]part, error) {
 	if len(runs) > 0 {
 		latest = v.runView(runs[0])
 	}
-	return []part{{"readiness", "readiness", p}, {"latest", "run", latest}, {"forms", "planforms", v.planForms(p, runs)},
-		{"runs", "runs", runs}, {"source", "plansource", planFile{Name: p.Name, Source: p.Source, Editable: v.viewer.MayAdminister()}}}, nil
-}
-
-// planFile is the text of a stored plan, or the draft of a new one.
-type planFile struct {
-	Name, Source    string
-	Draft, Editable bool
-}
-
-func (s *Site) planEditorPage() *page {
-	return &page{path: "/plan-editor", file: "planeditor.html", nav: "recovery", role: RoleAdmin, open: openPlanEditor}
-}
-
-func openPlanEditor(ctx context.Context, v *visit) error {
-	list, err := v.plans(ctx)
-	if err != nil {
-		return err
+	actions, readiness := v.planActions(p, runs), part{"readiness", "readiness", p}
+	if actions.FailedOver {
+		readiness.Template = "nothing"
 	}
-	name := v.query("name")
-	if i := slices.IndexFunc(list.Items, func(p api.PlanStatus) bool { return p.Name == name }); i >= 0 {
-		v.title, v.model = "Edit plan "+name, planFile{Name: name, Source: list.Items[i].Source}
-		return nil
-	}
-	draft, err := v.site.opt.Source.DraftPlan(ctx, name)
-	v.title, v.model = "New plan "+name, planFile{Name: name, Source: draft.Source, Draft: true}
-	return err
+	return []part{{"health", "situation", v.nextStep()}, {"latest", "run", latest}, readiness, {"actions", "planactions", actions},
+		{"runs", "runs", runs}, {"source", "plansource", p.Source}}, nil
 }
 
 func (s *Site) runPage() *page {
@@ -133,7 +107,7 @@ func (s *Site) runPage() *page {
 			if err != nil {
 				return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
 			}
-			return []part{{"report", "run", v.runView(run)}}, nil
+			return []part{{"health", "situation", v.nextStep()}, {"report", "run", v.runView(run)}}, nil
 		}}
 }
 
@@ -142,10 +116,20 @@ type runView struct {
 	api.Run
 	MayStop     bool
 	Screenshots bool // this node has them, and the viewer may see them
+	machines    []api.MachineStatus
+}
+
+// NameOf returns the name of a machine of the run, or of its group if it has only attached volumes.
+func (r *runView) NameOf(m api.RunMachine) string {
+	if i := slices.IndexFunc(r.machines, func(s api.MachineStatus) bool { return s.GroupID == m.GroupID && s.Kind != "" }); i >= 0 {
+		return r.machines[i].Title()
+	}
+	return m.Group
 }
 
 func (v *visit) runView(r api.Run) *runView {
+	list, _ := v.site.opt.Source.MachineList() // without it, the groups are named
 	may := v.viewer.MayOperate()
 	return &runView{r, may && r.Kind == api.RunDrill && (r.State == api.RunRunning || r.State == api.RunKept),
-		may && r.Node == v.status.Node && slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return m.Screenshot })}
+		may && r.Node == v.status.Node && slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return m.Screenshot }), list.Items}
 }

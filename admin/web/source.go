@@ -58,6 +58,9 @@ type Source interface {
 	MachineList() (api.MachineList, error)
 	// DraftPlan returns a plan file for the groups that are in no other plan.
 	DraftPlan(ctx context.Context, name string) (api.PlanSet, error)
+	ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error)
+	// HostVMs lists the VMs of a libvirt daemon on a gateway's host. The URI may be empty.
+	HostVMs(ctx context.Context, uri string) (api.HostVMs, error)
 	// FailbackRuns lists the latest failbacks, the newest first.
 	FailbackRuns(ctx context.Context) ([]api.FailbackRun, error)
 	// PreviewRestore and PreviewFailback describe what a request would do to a gateway's host. They change nothing.

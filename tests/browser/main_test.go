@@ -79,11 +79,18 @@ type line struct {
 	Step    string  `json:"step"`
 	Error   string  `json:"error"`
 	Note    string  `json:"note"`
+	Ask     string  `json:"ask"`
 	Seconds float64 `json:"seconds"`
 }
 
 // play runs a scenario with facts as its input.
 func play(t *testing.T, ctx context.Context, scenario string, facts map[string]any) {
+	t.Helper()
+	playWith(t, ctx, scenario, facts, nil)
+}
+
+// playWith is play for a scenario that asks the test for actions by their names, and waits for each.
+func playWith(t *testing.T, ctx context.Context, scenario string, facts map[string]any, actions map[string]func()) {
 	t.Helper()
 	shots := filepath.Join("..", "..", "build", "browser", scenario)
 	if err := os.MkdirAll(shots, 0o755); err != nil {
@@ -103,6 +110,10 @@ func play(t *testing.T, ctx context.Context, scenario string, facts map[string]a
 	if err != nil {
 		t.Fatal(err)
 	}
+	answers, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -111,6 +122,12 @@ func play(t *testing.T, ctx context.Context, scenario string, facts map[string]a
 		var l line
 		if err := json.Unmarshal(sc.Bytes(), &l); err != nil {
 			t.Logf("%s: %s", scenario, sc.Text())
+			continue
+		}
+		if l.Ask != "" {
+			actions[l.Ask]()
+			testenv.Progress(t, "%s", l.Ask)
+			fmt.Fprintln(answers)
 			continue
 		}
 		if l.Step == "" {

@@ -1,5 +1,5 @@
 // Submits forms to the REST API. data-call names the call ("POST /api/v1/volumes"). Fields go into the body by name, converted
-// according to data-as (number, bytes, time, list, entries, ticked), or into the query (data-in="query") or the path ("{name}"). The
+// according to data-as (number, bytes, time, list, entries, json, ticked, joined, subset), or into the query (data-in="query") or the path ("{name}"). The
 // fields within a data-row element form one object in the list of that name; empty rows are skipped. data-long shows progress, and
 // data-job runs the call as a background job. On success, data-then opens a page, data-done shows a message, and data-into names the
 // dialog element that shows the response field data-field once. An error appears below the field that it names.
@@ -17,16 +17,44 @@
 
   function valueOf(field) {
     if (field.dataset.as === "ticked") return new FormData(field.form).getAll(field.name);
+    if (["joined", "subset"].includes(field.dataset.as)) return joined(field);
     if (field.type === "checkbox") return field.checked;
     switch (field.dataset.as) {
       case "bytes": return toBytes(field);
       case "time": return field.dataset.instant;
+      case "json": return JSON.parse(field.value);
       case "number": return Number(field.value);
       case "list": return field.value.split(/[\s,]+/).filter(Boolean);
       case "entries": return field.value.split("\n").map((line) => line.trim()).filter(Boolean).map(entryOf);
       default: return field.value;
     }
   }
+
+  // joined returns the ticked values of a list, separated by commas. An empty list would mean all to the API, so it is refused. A subset
+  // that leaves nothing out is empty.
+  function joined(field) {
+    const values = new FormData(field.form).getAll(field.name);
+    if (!values.length) throw wrong("Select at least one.", field);
+    const complete = !field.form.querySelector(`[name="${field.name}"]:not(:checked)`);
+    return field.dataset.as === "subset" && complete ? "" : values.join(",");
+  }
+
+  const ticksOf = (heading) => [...heading.closest("fieldset").querySelectorAll("[type=checkbox][name]")];
+
+  // showTicks makes the box in the heading of each list (data-ticks) show whether all or some of the list are ticked.
+  function showTicks() {
+    for (const heading of document.querySelectorAll("[data-ticks]")) {
+      heading.checked = ticksOf(heading).every((box) => box.checked);
+      heading.indeterminate = !heading.checked && ticksOf(heading).some((box) => box.checked);
+    }
+  }
+
+  document.addEventListener("change", ({ target }) => {
+    if (target.dataset.ticks !== undefined) for (const box of ticksOf(target)) box.checked = target.checked;
+    showTicks();
+  });
+  new MutationObserver(showTicks).observe(document.body, { childList: true, subtree: true });
+  addEventListener("pageshow", showTicks);
 
   // resolveTimes lets the daemon read the times in a form, because the pages show its zone and not that of the browser.
   async function resolveTimes(form) {
@@ -40,7 +68,7 @@
   async function queryOf(form) {
     await resolveTimes(form);
     const query = new URLSearchParams(new FormData(form));
-    for (const field of form.querySelectorAll('[data-as="time"]')) query.set(field.name, valueOf(field));
+    for (const field of form.querySelectorAll('[data-as="time"], [data-as="joined"]')) query.set(field.name, valueOf(field));
     return "?" + query;
   }
 

@@ -125,6 +125,9 @@ func (s *Service) hosts(seen *rpc.StatusReply) []api.MachineHost {
 			continue
 		}
 		host := api.MachineHost{Gateway: h.GetName(), Hostname: h.GetHostname(), Site: h.GetSite()}
+		host.Standby = host.Site != "" && slices.ContainsFunc(seen.GetHosts(), func(node *rpc.HostRecord) bool {
+			return node.GetRole() == rights.Node && node.GetName() == s.proc.CertName && node.GetSite() == host.Site
+		})
 		if page := h.GetPage(); strings.HasPrefix(page, "https://") || strings.HasPrefix(page, "http://") {
 			host.Page = page
 		}

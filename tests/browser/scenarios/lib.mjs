@@ -13,6 +13,12 @@ export const patience = 120_000; // timeout in ms for a page to show the expecte
 const say = (x) => console.log(JSON.stringify(x));
 export const note = (text) => say({ note: text });
 
+// ask has the Go test perform one of its actions.
+export function ask(action) {
+  say({ ask: action });
+  return new Promise((resolve) => process.stdin.once("data", resolve));
+}
+
 let browser, failed = false;
 const children = new Set();
 

@@ -33,17 +33,9 @@ async function confirm(page, word, name) {
   await press(page, name);
 }
 
-async function screenshotForReadme(page) {
-  const size = page.viewportSize(), width = 1100;
-  await page.setViewportSize({ width, height: 900 });
-  const card = await page.locator(".card", { has: page.locator("#machines") }).boundingBox();
-  await page.screenshot({ path: `${facts.shots}/readme.png`, clip: { x: 0, y: 0, width, height: card.y + card.height + 14 } });
-  await page.setViewportSize(size);
-}
-
 await scenario(async () => {
   const node = await open(), gateway = await open(); // daemons on one computer would share their cookies
-  const toGateway = async (name) => gateway.goto(await link(node, `${name} at gateway gw1`).getAttribute("href"));
+  const toGateway = async (name) => gateway.goto(await link(node, `${name} on gw1`).getAttribute("href"));
   const toMachine = async (page) => {
     await link(page, "Machines").click();
     await page.locator("#machines").getByRole("link", { name: "web", exact: true }).click();
@@ -60,19 +52,19 @@ await scenario(async () => {
     await firstLogin(node);
     await firstLogin(gateway, facts.gatewaySetup);
     await link(node, "Machines").click();
-    await link(node, "Protect a machine").click();
-    await toGateway("Protect a machine");
-    await gateway.getByLabel("Name in libvirt").fill("web");
+    await link(node, "Protect machines").click();
+    await toGateway("Select VMs");
+    await gateway.getByLabel("Protect new VMs").uncheck();
+    await gateway.getByText("More settings").click();
     await gateway.getByLabel("Seconds between").fill("5");
     await gateway.getByLabel("Directory for standby disks").fill(facts.disks);
-    await gateway.getByText("More settings").click();
-    await gateway.getByLabel("URI of libvirt").fill(facts.home);
-    await gateway.getByLabel("Scratch directory").fill(facts.scratch);
     await accessible(gateway, "protect");
     await press(gateway, "Start protection");
+    await sees(gateway, "h2", "Protection has started");
+    await link(gateway, "Machines").click();
     await sees(gateway, "#machines tbody tr", /web.*Protected/);
     await node.goto("/");
-    await sees(node, "#machines tbody tr", /web.*Protected.*gateway gw1.*in no plan/);
+    await sees(node, "#machines tbody tr", /web.*Protected.*gw1.*in no plan/);
     await accessible(node, "machines");
     await write(facts.home, 1);
     await snapshot("good");
@@ -82,6 +74,7 @@ await scenario(async () => {
     await link(node, "Recovery").click();
     await node.getByLabel("Name of the plan").fill("shop");
     await press(node, "Draft plan");
+    await link(node, "Edit as a file").click();
     const file = node.getByLabel("Plan file"), draft = await file.inputValue();
     await file.fill(draft.replace("check: []", "check: hook missing"));
     await press(node, "Save plan");
@@ -100,7 +93,6 @@ await scenario(async () => {
     await sees(node, "#latest", /^(?!.*Its machines).*passed/s);
     await link(node, "Machines").click();
     await sees(node, "#machines tbody tr", /web.*passed/);
-    await screenshotForReadme(node);
     await toMachine(node);
     await link(node, "Passed a drill").click();
     await sees(node, "#selected h2", "Snapshot good");
@@ -139,10 +131,10 @@ await scenario(async () => {
   await step("the plan is failed over", node, async () => {
     await virsh(facts.home, "destroy", "web");
     await link(node, "Fail over this machine").click();
-    await node.getByLabel("Fail over although").check();
-    await confirm(node, "shop", "Fail over plan");
+    await node.getByLabel("Fail over although they").check();
+    await confirm(node, "shop", "Fail over 1 machine");
     await sees(node, "#latest .cardhead", /Failover.*passed/s);
-    await node.locator("#h-failover").waitFor({ state: "detached" });
+    await node.locator("#to-failover").waitFor({ state: "detached" });
     await write(facts.standby, 3);
     await toMachine(node);
     await sees(node, "#state", /Failed over.*standby site, on p1/s);
@@ -152,15 +144,14 @@ await scenario(async () => {
     await link(node, "Fail back plan shop").click();
     await confirm(node, "shop", "Start failback");
     await toGateway("Authorize");
-    await press(gateway, "Review failback");
-    await sees(gateway, "#preview", /overwritten.*web\.raw/s);
+    await sees(gateway, "#review", /overwritten.*web\.raw/s);
     await accessible(gateway, "authorize");
     expectImage(1);
     await confirm(gateway, "shop", "Authorize failback");
     await sees(node, "#progress .word", "done");
     expectImage(3);
     await link(node, "Machines").click();
-    await sees(node, "#machines tbody tr", /web.*Protected.*gateway gw1/);
+    await sees(node, "#machines tbody tr", /web.*Protected.*gw1/);
   });
 
   await step("the defaults are set, and the report is read", node, async () => {

@@ -18,7 +18,7 @@ await scenario(async () => {
     await sees(page, "#plans", "There is no recovery plan yet");
     await setPlan("16T");
     await sees(page, "#plans tbody tr", /shop.*not ready.*never/s);
-    await sees(page, "#plans section", /Groups in no plan\s*gw\/wiki/);
+    await sees(page, "#plans", "In no plan: gw/wiki");
     await accessible(page, "plans");
     await page.getByRole("link", { name: "shop", exact: true }).first().click();
     await sees(page, "#readiness", "of memory");
@@ -27,9 +27,10 @@ await scenario(async () => {
   });
 
   await step("a drill shows its progress and is kept", page, async () => {
+    await page.getByRole("link", { name: "Drill", exact: true }).click();
     await page.getByLabel("Keep the machines running").selectOption("30 minutes");
     await page.getByRole("button", { name: "Run drill" }).click();
-    await sees(page, "#latest", "checking gw/db");
+    await sees(page, ".outcome", "checking gw/db");
     writeFileSync(facts.up, "");
     await sees(page, "#latest tbody tr", /gw\/db.*passed.*hook probe passed after/s);
     await sees(page, "#latest", "Its machines run until");
@@ -50,18 +51,21 @@ await scenario(async () => {
   });
 
   await step("a failover needs force while the gateway runs", page, async () => {
-    const form = page.locator("form", { has: page.getByRole("button", { name: "Fail over plan" }) });
-    await sees(page, "#forms", "which have passed a drill");
-    await form.getByLabel("Start from an earlier time").fill("2001-02-03T04:05");
-    await form.getByLabel("to confirm").fill("shop");
-    await form.getByRole("button").click();
-    await sees(page, ".outcome", "no point is as old as 2001-02-0");
-    await form.getByLabel("Start from an earlier time").fill("");
-    await form.getByRole("button").click();
-    await sees(page, ".outcome", "is not known to be gone");
-    await form.getByLabel("Fail over although").check();
-    await form.getByRole("button").click();
+    const review = async (time) => {
+      await page.getByLabel("Start from an earlier time").fill(time);
+      await page.getByRole("button", { name: "Review failover" }).click();
+    };
+    await page.locator("#to-failover").click();
+    await sees(page, "main", "which have passed a drill");
+    await review("2001-02-03 04:05");
+    await sees(page, "main", /no point is as old as.*2001/i);
+    await page.goto("/failover?plan=shop");
+    await review("");
+    await sees(page, "#review", "may still be running on gw");
+    await page.getByLabel("Type shop to confirm").fill("shop");
+    await page.locator("#review form:invalid").waitFor();
+    await page.getByLabel("Fail over although they").check();
+    await page.getByRole("button", { name: "Fail over 1 machine" }).click();
     await sees(page, "#latest .cardhead", /Failover.*passed/s);
-    await sees(page, ".outcome", "The failover has ended");
   });
 });

@@ -1,0 +1,76 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// gatewayFailover is a gateway on the failover page.
+type gatewayFailover struct {
+	Name, Contact string
+	ID            string // for the page's elements
+	Groups        []failoverView
+	Open          []failoverView // those that can still be failed over
+	NeedsForce    bool
+	Admin         bool
+}
+
+// HasChoice reports whether the form can fail over any group. The others need a new disk first.
+func (g gatewayFailover) HasChoice() bool {
+	return slices.ContainsFunc(g.Open, func(f failoverView) bool { return len(f.Blocking()) == 0 })
+}
+
+// failoverView is a group on the failover page.
+type failoverView struct{ api.Failover }
+
+// Protect returns the command that protects the machines after the failover.
+func (f failoverView) Protect() string { return api.ProtectCommand(f.Name, f.Destination()) }
+
+// WithNewDisks returns the command that writes the missing disks and fails over.
+func (f failoverView) WithNewDisks() string {
+	words := []string{"weir", "failover", f.Name}
+	for _, v := range f.Blocking() {
+		words = append(words, "--disk", v+"=/var/lib/images/"+v+".img")
+	}
+	return shell.Join(words...)
+}
+
+// failoverDiskParts returns two parts for each gateway. The second has no changing figures, so that its form is replaced only when the
+// choices change.
+func failoverDiskParts(ctx context.Context, v *visit) (parts []part, _ error) {
+	list, err := cachedCall(v, "failovers", time.Second, func() ([]api.Failover, error) { return v.site.opt.Source.Failovers(ctx) })
+	switch {
+	case err != nil:
+		return []part{{"problem", "problem", api.ProblemOf(err)}}, nil
+	case len(list) == 0:
+		return []part{{"empty", "nofailovers", nil}}, nil
+	}
+	for _, g := range byGateway(list) {
+		g.Admin = v.viewer.MayAdminister()
+		parts = append(parts, part{"groups-" + g.ID, "failovergroups", g}, part{"acts-" + g.ID, "failoveracts", g})
+	}
+	return parts, nil
+}
+
+// byGateway divides a list that is sorted by name.
+func byGateway(list []api.Failover) (out []gatewayFailover) {
+	for _, f := range list {
+		if len(out) == 0 || out[len(out)-1].Name != f.Gateway {
+			out = append(out, gatewayFailover{Name: f.Gateway, ID: fmt.Sprint(len(out))})
+		}
+		g := &out[len(out)-1]
+		g.Groups = append(g.Groups, failoverView{f})
+		if f.Contact != api.GatewayMoved { // a group that has left says nothing about the gateway
+			g.Contact = f.Contact
+		}
+		if f.State == api.FailoverStandby && !f.Retired || f.State == api.FailoverFenced {
+			g.Open, g.NeedsForce = append(g.Open, failoverView{f}), g.NeedsForce || f.NeedsForce()
+		}
+	}
+	return out
+}
