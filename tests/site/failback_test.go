@@ -187,6 +187,7 @@ func (v *vm) comeHome(want machine) {
 	v.forgetSpareImages()
 	v.resumeGuest()
 	v.bookmark()
+	v.unclear = a.unclear && !v.running // the failback vouches only for the images as it has left them
 }
 
 // checkUnsent checks that each disk can still be read as it was left at home: from the recovery point, its image, or a saved overlay.

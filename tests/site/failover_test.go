@@ -21,6 +21,7 @@ type absence struct {
 	spare       map[string]spareImage // at home
 	overlays    []string              // in which the failbacks have saved unsent writes
 	groupID     string
+	unclear     bool // as in vm, for the VM at home
 }
 
 // roundTrip fails all VMs over and brings them home, and changes them at each step.
@@ -148,7 +149,7 @@ func (v *vm) leaveHome(sent machine, lost bool) {
 		v.change(diskChanges)
 	}
 	v.guest.suspend()
-	v.absence = &absence{sent: sent, stale: v.remember(), spare: v.spare}
+	v.absence = &absence{sent: sent, stale: v.remember(), spare: v.spare, unclear: v.unclear}
 }
 
 // arrive checks the copy at the standby site. It may have one of the states that have followed the snapshot.

@@ -132,6 +132,8 @@ func (s *site) killLibvirt(h *host) {
 		if v.host == h {
 			defer v.suspendGuest()()
 			v.unclear = !v.running
+		} else if v.home == h && v.away() {
+			v.absence.unclear = true
 		}
 	}
 	s.log("kill the libvirtd of", h.gateway)
