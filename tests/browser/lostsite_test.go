@@ -71,14 +71,7 @@ type lostSite struct {
 
 func startLostSite(t *testing.T, ctx context.Context) *lostSite {
 	s := &lostSite{t: t, ctx: ctx, dir: t.TempDir(), disks: t.TempDir(), box: mailbox.Start(t)}
-	s.run("sh", "-ec", `for bridge in lan dmz br20; do
-		ip link add $bridge up type bridge
-		ip tuntap add $bridge-tap mode tap user 0
-		ip link set $bridge-tap master $bridge up
-	done`)
-	helper, err := filepath.Abs("../system/testdata/bridge-helper.py")
-	s.must(err)
-	setting, certs := fmt.Sprintf("bridge_helper = %q", helper), filepath.Join(s.dir, "certs")
+	setting, certs := virttest.Bridges(t, 1, "lan", "dmz", "br20"), filepath.Join(s.dir, "certs")
 	libvirt := virttest.Start(t, setting)
 	s.run(weirBinary, "cluster", "init", "--out", certs, "--nodes", "standby", "--gateways", "kvm1,kvm2,dr")
 	config := s.file("node.yaml", fmt.Appendf(nil, "hypervisors: {standby: {libvirt: %q}}\ndisk_places: [%q]\n", libvirt.URI, s.disks))
@@ -94,7 +87,7 @@ func startLostSite(t *testing.T, ctx context.Context) *lostSite {
 	s.standby, s.hosts = host("dr", libvirt), []*siteHost{host("kvm1", virttest.Start(t, setting)), host("kvm2", virttest.Start(t, setting))}
 	s.weir(s.node, "cluster", "site", "standby", "dr", "--node", "standby")
 	s.weir(s.node, "cluster", "defaults", "--standby", s.disks)
-	_, err = client.Do(ctx, s.node.Client, calls.AddAlertReceiver, calls.With[api.ReceiverCreate]{Body: s.box.Receiver()})
+	_, err := client.Do(ctx, s.node.Client, calls.AddAlertReceiver, calls.With[api.ReceiverCreate]{Body: s.box.Receiver()})
 	s.must(err)
 	t.Cleanup(func() {
 		for _, m := range s.box.Mails() {

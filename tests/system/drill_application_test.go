@@ -74,20 +74,11 @@ func inShopNetwork(t *testing.T) bool {
 // startShopApplication returns when the node has a point in which db has the orders 42, and the plan shop. db has a second disk of
 // the given size, which starts with dataBytes of random data that the guest does not read.
 func startShopApplication(t *testing.T, ctx context.Context, size, dataBytes int64) *shopApplication {
+	setting := virttest.Bridges(t, 1, "vlan20", "vlan30", "br20", "br30")
 	run(t, ctx, "sh", "-ec", `
-		for bridge in vlan20 vlan30 br20 br30; do
-			ip link add $bridge up type bridge
-			ip tuntap add $bridge-tap mode tap user 0
-			ip link set $bridge-tap master $bridge up
-		done
 		ip address add 10.0.20.1/24 dev vlan20
 		ip address add 10.0.30.1/24 dev vlan30
 		echo 1 >/proc/sys/net/ipv4/ip_forward`)
-	helper, err := filepath.Abs("testdata/bridge-helper.py")
-	if err != nil {
-		t.Fatal(err)
-	}
-	setting := fmt.Sprintf("bridge_helper = %q", helper)
 	a := &shopApplication{source: virttest.Start(t, setting)}
 	a.drillSites = startDrillSites(t, ctx, setting)
 
