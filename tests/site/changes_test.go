@@ -28,10 +28,10 @@ var diskChanges = []operation{
 	{"grow disk", func(v *vm) { v.grow(v.oneOf(system.name, v.dataDisks(1)[0])) }},
 }
 
-// change applies a random one of the operations.
+// change applies a random one of the operations, unless the VM is a template.
 func (v *vm) change(from []operation) {
-	if from = selected(from); len(from) > 0 {
-		v.run(from[v.rand.IntN(len(from))])
+	if from = selected(from); len(from) > 0 && !v.template {
+		v.run(pick(v.site, from))
 	}
 }
 

@@ -14,9 +14,13 @@
 //     reason, or is off with a disk that only QEMU can read;
 //   - a half-restored VM does not start, and the printed command undoes a restore.
 //
-// A round trip fails a ready plan over, and brings it home. Disks, firmware and power states change before and during both, and
-// daemons are killed. Once the failback has begun, only the commands that Weir prints move it on. The test checks that:
+// A round trip begins by creating, renaming, migrating or retiring VMs. The plan was drafted for the first VM, and is never edited. As soon
+// as the status is ok, one or both hosts are lost and the printed advice is followed, or a selection of VMs is moved or failed over by
+// force. The VMs are then brought home, together or in two parts. Disks, firmware and power states change at each step, and daemons are
+// killed. Once the failback has begun, only the commands that Weir prints move it on. The test checks that:
 //
+//   - the standby host has exactly the lost or selected VMs, each on its own bridges, and the others stay protected at home;
+//   - a failover starts the VMs that ran until shortly before it, and no template; a move keeps every write and each power state;
 //   - at each site, the VM has exactly the model's disks, with their contents, names and serial numbers, and the model's firmware;
 //   - at home, each disk is in its own image, the rest of the definition is unchanged, and the VM runs only if it ran before;
 //   - the images of excluded and removed disks are unchanged, and unsent writes can still be read;
@@ -30,7 +34,8 @@
 //   - no command removes a machine that a held failback needs.
 //
 // The guests have no operating system. Their writes are monitor commands to their disk devices, which are suspended for the whole of a
-// command that stops the VM's processors or libvirtd. The test pauses a VM or powers it off in place of a shutdown.
+// command that stops the VM's processors or libvirtd. The test pauses a VM or powers it off in place of a shutdown. A lost host is
+// one whose gateway is killed. Without root, the VMs have no block devices and no network interfaces.
 //
 // The flags are in main_test.go. For example, these commands run 100 round trips with four seeds side by side, and 1,000 operations
 // with the programs of Debian 13:

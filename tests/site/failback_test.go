@@ -22,52 +22,57 @@ var stages = []string{api.StageWaiting, api.StageCopying, api.StageHeld, api.Sta
 // failback is an operator who starts a failback, and then runs only the commands that its status prints.
 type failback struct {
 	*site
-	run      api.FailbackRun
-	commands map[string]chan result // the latest at each daemon
-	failure  error                  // of the latest command that has failed
-	crashAt  string                 // the stage from which a daemon is killed, once
+	returning []*vm
+	run       api.FailbackRun
+	commands  map[string]chan result // the latest at each daemon
+	failure   error                  // of the latest command that has failed
+	crashAt   string                 // the stage from which a daemon is killed, once
 }
 
-func (s *site) failBack() {
-	f, command := &failback{site: s, commands: map[string]chan result{}}, []string{"failback", "--plan", plan}
+func (s *site) failBack(chosen selection) {
+	f, command := &failback{site: s, returning: chosen.vms, commands: map[string]chan result{}}, []string{"failback", "--plan", plan}
 	if s.coin() {
 		f.crashAt = s.oneOf(stages[1 : len(stages)-1]...)
 	}
+	start := slices.Concat(command, chosen.flags)
 	s.startUnreadable()
 	if s.coin() {
-		s.repeat(node, command...)
-	} else if f.hold(command); s.oneIn(4) {
+		s.repeat(node, start...)
+	} else if f.hold(start); s.oneIn(4) {
 		s.repeat(node, append(command, "--cancel")...)
-		s.anyVM().change(changes)
+		f.anyReturning().change(changes)
 		s.startUnreadable()
-		s.repeat(node, command...)
+		s.repeat(node, start...)
 	}
 	want, running := map[*vm]machine{}, map[*vm]bool{}
-	for _, v := range s.vms {
+	for _, v := range f.returning {
 		v.finishRace()
 		resume := v.suspendGuest()
 		want[v], running[v] = v.remember(), v.running
 		resume()
 	}
 	f.reach(api.StageStopping)
-	for _, v := range s.vms {
+	for _, v := range f.returning {
 		if v.running {
 			f.awaitPowerButton(v)
 			v.halt()
 		}
 	}
 	f.reach(api.StageDone)
-	for _, v := range s.vms {
+	for _, v := range f.returning {
 		m := want[v]
 		m.content, v.running = v.now(), running[v]
 		v.comeHome(m)
 	}
+	s.expectPlaces()
 }
+
+func (f *failback) anyReturning() *vm { return pick(f.site, f.returning) }
 
 // startUnreadable starts the VMs that the manual requires to run for their failback.
 func (s *site) startUnreadable() {
 	for _, v := range s.vms {
-		if v.onClone() {
+		if v.onClone() && !v.template {
 			v.start()
 		}
 	}
@@ -78,12 +83,12 @@ func (f *failback) hold(command []string) {
 	f.repeat(node, append(command, "--hold")...)
 	for _, stage := range []string{api.StageCopying, api.StageHeld} {
 		if f.reach(stage); f.coin() {
-			f.anyVM().change(changes)
+			f.anyReturning().change(changes)
 			f.startUnreadable()
 		}
 	}
 	if f.oneIn(4) {
-		f.must(f.checkRefusals(f.anyVM()))
+		f.must(f.checkRefusals(f.anyReturning()))
 	}
 }
 
@@ -106,7 +111,7 @@ func (f *failback) refresh() error {
 		return err
 	}
 	f.run, err = api.FailbackScope{Plan: plan}.Find(list.Items)
-	for _, v := range f.vms {
+	for _, v := range f.returning {
 		for _, m := range f.run.Machines {
 			if m.Name == v.machine {
 				v.absence.groupID = m.GroupID
@@ -129,7 +134,7 @@ func (f *failback) reach(stage string) {
 		}
 		if f.crashAt != "" && f.reached(f.crashAt) {
 			f.crashAt = ""
-			f.crash([]*host{f.anyVM().home, f.standby}[f.rand.IntN(2)])
+			f.crash([]*host{f.anyReturning().home, f.standby}[f.rand.IntN(2)])
 		}
 		if f.reached(stage) {
 			return nil
@@ -138,7 +143,7 @@ func (f *failback) reach(stage string) {
 		return errors.Join(fmt.Errorf("STUCK FAILBACK: %+v", f.run), f.failure)
 	})
 	f.log("the failback is", f.run.Stage)
-	for _, v := range f.vms {
+	for _, v := range f.returning {
 		f.must(v.checkOneCopy())
 	}
 }
@@ -181,9 +186,6 @@ func (v *vm) comeHome(want machine) {
 	v.expect(want, a.stale)
 	v.expectPower()
 	v.checkUnsent(a)
-	if v.power(v.standby) != libvirt.DomainNostate {
-		v.t.Fatalf("the standby host still has %s", v.machine)
-	}
 	v.forgetSpareImages()
 	v.resumeGuest()
 	v.bookmark()

@@ -3,17 +3,10 @@ package site
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
-
-	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/admin/calls"
-	"github.com/weirstor/weir/admin/client"
 )
-
-const plan = "shop"
 
 // absence is what the model keeps about the home of a VM that is at the standby site.
 type absence struct {
@@ -22,39 +15,6 @@ type absence struct {
 	overlays    []string              // in which the failbacks have saved unsent writes
 	groupID     string
 	unclear     bool // as in vm, for the VM at home
-}
-
-// roundTrip fails all VMs over and brings them home, and changes them at each step.
-func (s *site) roundTrip() {
-	s.changeVMs()
-	s.failOver()
-	s.changeVMs()
-	s.failBack()
-	s.awaitReady()
-	s.checkNoRefusedDeletion()
-	s.totals.roundTrips++
-	s.log("passed round trip", fmt.Sprint(s.totals.roundTrips))
-}
-
-// checkNoRefusedDeletion checks that the minimum retention does not mistake ordinary work for an attack.
-func (s *site) checkNoRefusedDeletion() {
-	st, err := s.api(node).Status(s.t.Context())
-	if s.must(err); slices.ContainsFunc(st.Alerts, func(a api.Alert) bool { return a.Rule == api.RuleDeletionRefused }) {
-		s.t.Fatalf("FALSE ALERT: %+v", st.Alerts)
-	}
-}
-
-func (s *site) anyVM() *vm { return s.vms[s.rand.IntN(len(s.vms))] }
-
-func (s *site) changeVMs() {
-	for range s.rand.IntN(3) {
-		v := s.anyVM()
-		v.change(changes)
-		v.passTime()
-	}
-	if v := s.anyVM(); s.oneIn(6) && !v.onClone() {
-		v.change(restores)
-	}
 }
 
 // crash kills the node, or the gateway or libvirtd of a host, and starts it again. It spares a node that serves a VM's disks.
@@ -70,75 +30,95 @@ func (s *site) crash(h *host) {
 
 func (v *vm) onClone() bool { return v.away() && v.disks[0].opaque }
 
-func (s *site) planFile() string {
-	var machines []string
-	for _, v := range s.vms {
-		machines = append(machines, "{machine: "+v.machine+"}")
-	}
-	return s.file("yaml", fmt.Appendf(nil, "name: %s\nsteps: [[%s]]\n", plan, strings.Join(machines, ", ")))
+// failover describes a failover.
+type failover struct {
+	selection
+	lost    bool // the gateways of the selected VMs are killed first
+	advised bool // the operator waits for the node's advice, and runs that instead of forcing the failover
+	earlier bool // to a snapshot of the only selected VM
 }
 
-func (s *site) awaitReady() {
-	s.await("the plan is ready", func() error {
-		p, err := client.Do(s.t.Context(), s.api(node), calls.CheckPlan, calls.OfPlan{Plan: plan})
-		if err == nil && !p.Readiness.Ready() {
-			err = fmt.Errorf("NOT READY: %q", p.Readiness.Problems)
-		}
-		return err
-	})
-}
-
-// failOver either loses the source site, or fails over while it works. The guests write until then.
-func (s *site) failOver() {
-	command, lost, earlier := []string{"failover", "--plan", plan, "--force"}, !s.oneIn(4), s.oneIn(5) && len(s.vms) == 1
-	sent, from := map[*vm]machine{}, map[*vm]int{}
-	for _, v := range s.vms {
-		if v.periodic > 0 {
-			v.periodic = 0
-			v.protect()
-		}
-		var snapshot string
-		snapshot, sent[v] = v.bookmark()
-		if from[v] = v.reached; earlier {
-			command = append(command, "--at", snapshot)
-			v.change(diskChanges)
-			v.bookmark()
-		}
+// failOver begins when the status is ok. The guests write until then. A VM that was shut down just before must start too.
+func (s *site) failOver(f failover) {
+	command := append([]string{"failover", "--plan", plan, "--force"}, f.flags...)
+	snapshots, sent := s.prepareToLeave()
+	if v := f.vms[0]; f.earlier {
+		command = append(command, "--at", snapshots[v])
+		v.change(diskChanges)
+		v.bookmark()
 	}
-	s.repeat(node, "recovery", "set", s.planFile())
-	s.awaitReady()
+	s.awaitOK()
 
+	var lost []*host
 	candidates := map[*vm]history{}
-	for _, v := range s.vms {
+	for _, v := range f.vms {
 		v.race()
-		if v.finishRace(); lost {
+		if v.finishRace(); f.lost && !slices.Contains(lost, v.home) {
+			lost = append(lost, v.home)
 			s.kill(v.gateway())
 		}
-		if v.guest.suspend(); !earlier {
-			candidates[v] = v.guest.states()[from[v]:]
+		if v.guest.suspend(); !f.earlier {
+			candidates[v] = v.guest.states()[v.reached:]
 		}
 	}
+	if f.advised {
+		command = s.awaitAdvice(lost)
+	}
+	finish := s.beginDisturbed(command, s.oneIn(4) && !f.earlier, time.Second, s.standby)
+	for _, v := range f.vms {
+		v.leaveHome(sent[v], f.lost)
+	}
+	finish()
+	for _, v := range f.vms {
+		v.arrive(candidates[v], !v.template)
+	}
+	for _, h := range lost {
+		s.boot(h.gateway)
+	}
+	s.expectProtection()
+}
+
+// move makes a planned move, which must keep every write and the power states.
+func (s *site) move(chosen selection) {
+	s.prepareToLeave()
+	s.awaitOK()
+	running := map[*vm]bool{}
+	for _, v := range chosen.vms {
+		v.guest.suspend()
+		v.leaveHome(v.remember(), false)
+		running[v], v.running, v.host = v.running, false, s.standby
+	}
+	command := append([]string{"migrate", "cutover", "--plan", plan}, chosen.flags...)
+	s.beginDisturbed(command, s.oneIn(3), 5*time.Second, pick(s, []*host{s.standby, chosen.vms[0].home}))()
+	for _, v := range chosen.vms {
+		v.arrive(nil, running[v])
+	}
+	s.expectProtection()
+}
+
+// beginDisturbed starts a command at the node, and may cause a crash within some time. Only then may finish repeat the command.
+func (s *site) beginDisturbed(command []string, disturbed bool, within time.Duration, h *host) (finish func()) {
 	done := s.begin(node, command...)
-	disturbed := s.oneIn(4) && !earlier
 	if disturbed {
-		time.Sleep(s.upTo(time.Second))
-		s.crash(s.standby)
+		time.Sleep(s.upTo(within))
+		s.crash(h)
 	}
+	return func() {
+		if r := <-done; r.err != nil && disturbed {
+			s.repeat(node, command...)
+		} else {
+			s.must(r.err)
+		}
+	}
+}
+
+// expectProtection checks that the standby site protects the VMs that have arrived, and that the others are still protected at home.
+func (s *site) expectProtection() {
 	for _, v := range s.vms {
-		v.leaveHome(sent[v], lost)
-	}
-	if r := <-done; r.err != nil && disturbed {
-		s.repeat(node, command...)
-	} else {
-		s.must(r.err)
-	}
-	for _, v := range s.vms {
-		v.arrive(candidates[v])
-		s.boot(v.home.gateway)
-	}
-	for _, v := range s.vms {
-		v.bookmark() // the standby site protects it
-		s.await("the old VM does not run", v.checkOneCopy)
+		if v.bookmark(); v.away() {
+			v.unclear = !v.running // it has never run here
+			s.await("the old VM does not run", v.checkOneCopy)
+		}
 	}
 }
 
@@ -153,8 +133,8 @@ func (v *vm) leaveHome(sent machine, lost bool) {
 }
 
 // arrive checks the copy at the standby site. It may have one of the states that have followed the snapshot.
-func (v *vm) arrive(later history) {
-	v.host, v.running, v.unclear, v.spare = v.standby, true, false, map[string]spareImage{}
+func (v *vm) arrive(later history, running bool) {
+	v.host, v.running, v.unclear, v.spare = v.standby, running, false, map[string]spareImage{}
 	found := v.observe(v.host)
 	for _, content := range later {
 		newer := v.absence.sent

@@ -1,7 +1,6 @@
 package site
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"log"
@@ -19,13 +18,14 @@ import (
 
 var (
 	count     = flag.Int("operations", -1, "number of operations between the round trips; by default each one once, or a few with -short")
-	trips     = flag.Int("round-trips", -1, "number of round trips; by default 4, or 2 with -short")
+	trips     = flag.Int("round-trips", -1, "number of round trips; by default one of each kind, or 2 with -short")
 	accidents = flag.Int("accidents", -1, "number of random accidents; by default 20, or none with -short")
-	vmCount   = flag.Int("vms", 0, "number of VMs; by default one or two in each sequence")
+	vmCount   = flag.Int("vms", 2, "number of VMs with which each sequence begins")
 	patience  = flag.Duration("patience", testenv.WaitLimit, "time limit of each command and each wait")
 	only      = flag.String("only", "", "regular expression for the names of the operations to apply")
 	localCopy = flag.String("local-copy", "", "full or none; by default the mode changes at random")
 	root      = flag.String("root", "", "absolute path of an unpacked distribution whose libvirt and QEMU are used")
+	isolated  = flag.Bool("isolated", false, "set by the test when it has entered a network namespace of its own, which needs root")
 )
 
 // overlayRoot runs a command with the files of the distribution in $0 laid over /usr. It hides the installed modules of libvirt and
@@ -40,21 +40,26 @@ exec "$@" -root=
 `
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); *root != "" {
-		unshare, err := exec.LookPath("unshare")
-		if err == nil {
-			err = syscall.Exec(unshare, append([]string{unshare, "--mount", "--propagation", "private", "sh", "-ec", overlayRoot, *root}, os.Args...), os.Environ())
-		}
-		log.Fatal(err)
+	switch flag.Parse(); {
+	case *root != "":
+		restartIn("--mount", overlayRoot, *root)
+	case !*isolated && os.Getuid() == 0:
+		restartIn("--net", `ip link set lo up; exec "$@" -isolated`, "sh")
 	}
 	m.Run()
 }
 
+// restartIn replaces this process by a script in a new namespace. The script gets name as $0, and the test's command as its arguments.
+func restartIn(namespace, script, name string) {
+	unshare, err := exec.LookPath("unshare")
+	if err == nil {
+		err = syscall.Exec(unshare, append([]string{unshare, namespace, "sh", "-ec", script, name}, os.Args...), os.Environ())
+	}
+	log.Fatal(err)
+}
+
 // totals counts the work of all sequences.
 type totals struct{ roundTrips, restores, operations, kills, states, points, pauses, reasons int }
-
-// tripsMax limits the round trips of a sequence, so that a failure can be repeated quickly.
-const tripsMax = 5
 
 // amount returns the value of a flag, or its default for this tier.
 func amount(flag *int, short, full int) int {
@@ -71,11 +76,11 @@ func amount(flag *int, short, full int) int {
 func TestChangingSite(t *testing.T) {
 	l := newLab(t)
 	t.Log(l.first.Virsh(t, "version", "--daemon"))
-	operationsLeft, tripsLeft := amount(count, 6, len(selected(operations))), amount(trips, 2, 4)
+	operationsLeft, tripsLeft := amount(count, 6, len(selected(operations))), amount(trips, 2, len(departures))
 	if operationsLeft > 0 && len(selected(operations)) == 0 {
 		t.Fatalf("no operation matches %q", *only)
 	}
-	sequences := max((operationsLeft+len(operations)-1)/len(operations), (tripsLeft+tripsMax-1)/tripsMax)
+	sequences := max((operationsLeft+len(operations)-1)/len(operations), (tripsLeft+len(departures)-1)/len(departures))
 	for n := range sequences {
 		operations, trips := operationsLeft/(sequences-n), tripsLeft/(sequences-n)
 		operationsLeft, tripsLeft = operationsLeft-operations, tripsLeft-trips
@@ -88,20 +93,37 @@ func TestChangingSite(t *testing.T) {
 	l.first.logErrors(t)
 }
 
-// live creates VMs on the source hosts in turn, and spreads round trips evenly among random operations.
-func (s *site) live(count, trips int) {
-	for i := range cmp.Or(*vmCount, 1+s.rand.IntN(3)/2) {
-		v := s.newVM(fmt.Sprint("vm", i+1), s.hosts()[i%2])
-		v.periodic = s.rand.IntN(periodicStretch)
+// populate creates VMs on the source hosts in turn. The plan is drafted when only the first VM and its network are known.
+func (s *site) populate() {
+	s.weir(node, "cluster", "defaults", "--standby", s.named("disks"))
+	for _, h := range s.sources() {
+		s.protectOn(h, "--all", "--every", "1h")
+	}
+	for i := range *vmCount {
+		v := s.newVM(fmt.Sprint("vm", i+1), s.sources()[i%2])
 		v.start()
 		v.addDisk()
-		v.protectAll()
+		if v.protectAll(); i == 0 {
+			v.settle()
+			s.awaitOK()
+			s.weir(node, "recovery", "new", plan, "--set")
+		}
 	}
+}
+
+// live spreads round trips evenly among random operations.
+func (s *site) live(count, trips int) {
+	s.populate()
+	if v := s.anyVM(); count > 0 {
+		v.periodic = s.rand.IntN(periodicStretch)
+		v.protect()
+	}
+	kinds := s.rand.Perm(trips)
 	chosen, done := selected(operations), 0
 	var order []int
 	for i := 0; i < count || done < trips; {
 		if done < trips && i*trips >= (done+1)*count {
-			s.roundTrip()
+			s.roundTrip(departures[kinds[done]])
 			done++
 			continue
 		}
@@ -112,10 +134,11 @@ func (s *site) live(count, trips int) {
 		i++
 	}
 	for _, v := range s.vms {
-		v.start()
+		if !v.template {
+			v.start()
+		}
 		v.settle()
 	}
-	s.checkLaterVMs()
 }
 
 func (h *host) logErrors(t *testing.T) {

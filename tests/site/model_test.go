@@ -160,6 +160,7 @@ func (v *vm) expect(want, before machine) {
 		}
 	}
 	v.guest.record(content)
+	v.expectNetworks()
 	v.checkSpareImages()
 }
 

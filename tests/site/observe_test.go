@@ -14,9 +14,9 @@ import (
 
 // This file reads a VM from libvirt and from its images, without Weir.
 
-func (v *vm) call(h *host, calls func(*libvirt.Libvirt) error) {
-	v.t.Helper()
-	v.must(virt.Call(v.t.Context(), h.URI, calls))
+func (s *site) call(h *host, calls func(*libvirt.Libvirt) error) {
+	s.t.Helper()
+	s.must(virt.Call(s.t.Context(), h.URI, calls))
 }
 
 func (v *vm) describe(h *host, flags libvirt.DomainXMLFlags) *libvirtxml.Domain {

@@ -66,7 +66,7 @@ var operations = slices.Concat(changes, restores, []operation{
 	{"redefine", (*vm).redefine},
 	{"rename", (*vm).rename},
 	{"rebuild", (*vm).rebuild},
-	{"later VM", (*vm).addVM},
+	{"later VM", (*vm).createVM},
 
 	{"kill libvirtd", func(v *vm) { v.killLibvirt(v.home) }},
 	{"kill Weir", (*vm).killGateway},
@@ -173,11 +173,11 @@ func (v *vm) save() {
 	v.start()
 }
 
+func (v *vm) otherHost() *host { return without(v.sources(), v.home)[0] }
+
 // unwatchedHost returns the other source host. Its gateway is down until done is called, so the protection cannot follow the VM.
 func (v *vm) unwatchedHost() (other *host, done func()) {
-	if other = v.first; other == v.home {
-		other = v.second
-	}
+	other = v.otherHost()
 	v.kill(other.gateway)
 	return other, func() { v.boot(other.gateway) }
 }
@@ -285,33 +285,6 @@ func (v *vm) redefine() {
 	v.race()
 	v.host.Define(v.t, v.marshal(d))
 	v.unclear = !v.running
-}
-
-func (v *vm) rename() {
-	v.stop()
-	name := fmt.Sprint("web", v.rand.Uint32())
-	v.virsh("domrename", name)
-	v.domain.Name = name
-}
-
-// rebuild retires the VM, and defines one with the same name and a new UUID. The following operations meet its first copy.
-func (v *vm) rebuild() {
-	v.stop()
-	v.simplify()
-	v.stopProtection()
-	v.virsh("undefine")
-	v.domain = v.newDomain(v.domain.Name)
-	v.define()
-	v.start()
-	v.protectAll()
-}
-
-func (v *vm) addVM() {
-	names := []string{"Windows 11", "WEB", "Склад", "数据库1", "main", strings.Repeat("accounting-", 8)}
-	if name := names[v.rand.IntN(len(names))]; v.later[name] == nil {
-		v.home.Define(v.t, v.domainXML(v.newDomain(name), system.inFile("raw", v.image("raw", v.dataCells())).xml()))
-		v.later[name] = v.home
-	}
 }
 
 func (v *vm) killQEMU() {

@@ -67,7 +67,7 @@ func (v *vm) protect() {
 		args = append(args, "--exclude", name)
 	}
 	if !v.away() {
-		args = append(args, "--standby", v.named("disks"), "--local-copy", cmp.Or(*localCopy, v.oneOf(api.LocalCopyFull, api.LocalCopyNone)))
+		args = append(args, "--local-copy", cmp.Or(*localCopy, v.oneOf(api.LocalCopyFull, api.LocalCopyNone)))
 	}
 	v.protectOn(v.host, args...)
 }
@@ -81,18 +81,6 @@ func (s *site) protectionOf(h *host, vm string) (api.Protection, error) {
 		}
 	}
 	return api.Protection{}, fmt.Errorf("NOT PROTECTED: VM %s has no machine", vm)
-}
-
-func (s *site) checkLaterVMs() {
-	for name, h := range s.later {
-		s.await("the later VM has a recovery point", func() error {
-			p, err := s.protectionOf(h, name)
-			if err == nil && p.Point == nil {
-				err = fmt.Errorf("NOT PROTECTED: VM %s is %s: %s", name, p.State, p.Reason)
-			}
-			return err
-		})
-	}
 }
 
 func (v *vm) stopProtection() {
@@ -174,7 +162,7 @@ func (v *vm) checkRequested(r requested) {
 }
 
 func (v *vm) roundMayFail() bool {
-	return v.host.gateway != v.gateway() || !v.running && (v.unclear || v.disk(func(d disk) bool { return d.opaque && !d.unprotected }) != nil)
+	return v.host.gateway != v.gateway() || !v.running && !v.template && (v.unclear || v.disk(func(d disk) bool { return d.opaque && !d.unprotected }) != nil)
 }
 
 // settle waits for a recovery point of the present, or for the reason why there cannot be one.

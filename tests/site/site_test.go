@@ -40,11 +40,17 @@ func newLab(t *testing.T) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var setting string
+	if *isolated {
+		setting = virttest.Bridges(t, bridgePorts, bridges...)
+	}
 	return &lab{binary: binary, udev: startUdev(t),
-		first: &host{virttest.Start(t), "gw1"}, second: &host{virttest.Start(t), "gw2"}, standby: &host{virttest.Start(t), "dr"}}
+		first: &host{virttest.Start(t, setting), "gw1"}, second: &host{virttest.Start(t, setting), "gw2"}, standby: &host{virttest.Start(t, setting), "dr"}}
 }
 
 func (l *lab) hosts() []*host { return []*host{l.first, l.second, l.standby} }
+
+func (l *lab) sources() []*host { return []*host{l.first, l.second} }
 
 func (h *host) removeVMs(t *testing.T) {
 	for _, id := range strings.Fields(h.Virsh(t, "list", "--uuid")) {
@@ -64,13 +70,15 @@ type site struct {
 	sockets string // a directory with a short path
 	numbers int    // the latest result of number
 	daemons map[string]*harness.Daemon
-	vms     []*vm
-	later   map[string]*host // further VMs, which never run and are in no plan
+	vms     []*vm // without the retired ones
+
+	dueChanges []int    // indexes of inventoryChanges
+	usedNames  []string // by createVM
 }
 
 // newSite starts the node, and a gateway on each host. The flags are for the first gateway.
 func newSite(t *testing.T, l *lab, flags ...string) *site {
-	s := &site{lab: l, t: t, rand: testenv.Rand(t), dir: t.TempDir(), sockets: virttest.Dir(t), daemons: map[string]*harness.Daemon{}, later: map[string]*host{}}
+	s := &site{lab: l, t: t, rand: testenv.Rand(t), dir: t.TempDir(), sockets: virttest.Dir(t), daemons: map[string]*harness.Daemon{}}
 	t.Cleanup(s.close)
 	s.must(os.Mkdir(s.named("disks"), 0o700))
 	s.tool(s.binary, "cluster", "init", "--out", s.named("certs"), "--nodes", node, "--gateways", "gw1,gw2,dr")
@@ -104,9 +112,12 @@ func (s *site) close() {
 	}
 }
 
+// morningZone is a time zone in which the nightly drill of a drafted plan is many hours away.
+var morningZone = fmt.Sprintf("Etc/GMT%+d", time.Now().UTC().Hour()-11)
+
 func (s *site) launch(name string, args ...string) {
 	d, err := harness.Spec{Binary: s.binary, Args: append(args, "--admin", "127.0.0.1:0", "--certs", s.named("certs/"+name)),
-		Data: s.named(name), Log: s.named(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + s.named("cache"), "GOGC=400"}, MayFail: true}.Start(s.t.Context())
+		Data: s.named(name), Log: s.named(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + s.named("cache"), "GOGC=400", "TZ=" + morningZone}, MayFail: true}.Start(s.t.Context())
 	s.must(err)
 	s.daemons[name] = d
 }
@@ -199,7 +210,20 @@ func (s *site) log(what string, args ...string) {
 
 func (s *site) oneIn(n int) bool { return s.rand.IntN(n) == 0 }
 
-func (s *site) oneOf(words ...string) string { return words[s.rand.IntN(len(words))] }
+func (s *site) oneOf(words ...string) string { return pick(s, words) }
+
+func pick[T any](s *site, from []T) T { return from[s.rand.IntN(len(from))] }
+
+func without[T comparable](list []T, item T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(other T) bool { return other == item })
+}
+
+func (s *site) vmsWhere(wanted func(*vm) bool) []*vm {
+	return slices.DeleteFunc(slices.Clone(s.vms), func(v *vm) bool { return !wanted(v) })
+}
+
+// anyVM returns a VM that is not a template.
+func (s *site) anyVM() *vm { return pick(s, s.vmsWhere(func(v *vm) bool { return !v.template })) }
 
 // number returns a number that it has not returned before.
 func (s *site) number() int {

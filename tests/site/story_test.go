@@ -112,3 +112,11 @@ func (s *story) tell(story string) {
 		}
 	}
 }
+
+func (s *site) planFile() string {
+	var machines []string
+	for _, v := range s.vms {
+		machines = append(machines, "{machine: "+v.machine+"}")
+	}
+	return s.file("yaml", fmt.Appendf(nil, "name: %s\nsteps: [[%s]]\n", plan, strings.Join(machines, ", ")))
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -25,13 +26,17 @@ type vm struct {
 	backing []string              // the backing files of the system disk at home, from the base
 	spare   map[string]spareImage // at its present site, by path
 
+	nics        []nic
+	template    bool      // it never runs, and its disks never change
+	seenRunning time.Time // when the node last listed it as running
+
 	hardware
 	protection
 }
 
 // newVM defines a VM with a system disk.
 func (s *site) newVM(name string, home *host) *vm {
-	v, content := &vm{site: s, home: home, host: home, spare: map[string]spareImage{}}, s.randomCells(64)
+	v, content := &vm{site: s, home: home, host: home, nics: s.newNICs(), spare: map[string]spareImage{}}, s.randomCells(64)
 	v.domain, v.machine, v.disks = v.newDomain(name), name, []disk{system.inFile("qcow2", v.image("qcow2", content)).disk}
 	v.guest.rand, v.guest.history = testenv.Rand(s.t), history{{system.name: content}}
 	var writer sync.WaitGroup
@@ -98,16 +103,16 @@ func (v *vm) newDomain(name string) libvirt.Domain {
 
 const scsiController = "<controller type='scsi' model='virtio-scsi'/>"
 
-func (v *vm) domainXML(d libvirt.Domain, disks string) string {
-	return fmt.Sprintf(`<domain type='qemu'><name>%s</name><uuid>%x</uuid><title>the original</title><memory unit='MiB'>32</memory>
-<os><type arch='x86_64' machine='pc'>hvm</type><loader type='rom'>%s</loader></os><features><acpi/></features>
-<devices>%s<controller type='usb' model='qemu-xhci'/><memballoon model='none'/></devices></domain>`,
-		d.Name, d.UUID, v.file("rom", firmwareCode(0)), disks+scsiController)
-}
-
 // define defines the VM with only its system disk.
 func (v *vm) define() {
-	v.host.Define(v.t, v.domainXML(v.domain, system.inFile("qcow2", v.top()).xml()))
+	devices := system.inFile("qcow2", v.top()).xml() + scsiController
+	for _, n := range v.nics {
+		devices += n.xml()
+	}
+	v.host.Define(v.t, fmt.Sprintf(`<domain type='qemu'><name>%s</name><uuid>%x</uuid><title>the original</title><memory unit='MiB'>32</memory>
+<os><type arch='x86_64' machine='pc'>hvm</type><loader type='rom'>%s</loader></os><features><acpi/></features>
+<devices>%s<controller type='usb' model='qemu-xhci'/><memballoon model='none'/></devices></domain>`,
+		v.domain.Name, v.domain.UUID, v.file("rom", firmwareCode(0)), devices))
 }
 
 // virsh runs a command on the VM, which must succeed.
