@@ -51,7 +51,18 @@ func onGateway(g api.Group) string {
 	return ", run on gateway " + g.Gateway.Name
 }
 
-func volumesText(names []string) string {
+// subject names the machine, or the group if it holds attached volumes.
+func (j *judgement) subject() string {
+	if j.out.Kind != "" {
+		return "machine " + j.out.Name
+	}
+	return "group " + j.name
+}
+
+func (j *judgement) volumesText(names []string) string {
+	if j.out.Kind != "" {
+		return api.ShortList(names, describe.NamesMax)
+	}
 	return english.PluralWord(len(names), "volume", "") + " " + api.ShortList(names, describe.NamesMax)
 }
 

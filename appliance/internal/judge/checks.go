@@ -114,13 +114,13 @@ func (j *judgement) checkReplication() bool {
 		r.StandbyRequired = false
 		j.add(finding{effect: retired, text: c.Text(), stopsPlan: j.out.Kind != ""})
 	case g.CutOff:
-		j.report(unprotected, api.RuleProviders, "group "+j.name+" cannot reach the provider: "+g.ExposureText(), api.ReconnectAction)
+		j.report(unprotected, api.RuleProviders, j.subject()+" cannot reach the provider: "+g.ExposureText(), api.ReconnectAction)
 		return true
 	case g.Replication == "off":
 		r.Loss = api.Loss{}
 		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" is not replicated, so its writes are on this gateway only", "start the gateway with --replication on")
 	case g.Replication != "on" || len(g.Choices) > 0:
-		j.report(unprotected, api.RuleReadOnly, "replication of group "+j.name+" has stopped", g.Health.Action)
+		j.report(unprotected, api.RuleReadOnly, "replication of "+j.subject()+" has stopped", g.Health.Action)
 	default:
 		return true
 	}
@@ -138,10 +138,10 @@ func (j *judgement) addFirstCopy() {
 func (j *judgement) checkPoints() {
 	g, limit, isMachine := j.Group, j.LagLimit.Seconds(), j.out.Kind != ""
 	if g.Quota != nil && g.Quota.Full {
-		j.report(unprotected, api.RuleQuota, "group "+j.name+" has reached its quota, so the provider accepts no new points", api.QuotaAction(j.name))
+		j.report(unprotected, api.RuleQuota, j.subject()+" has reached its quota, so the provider accepts no new points", api.QuotaAction(j.name))
 	}
 	if describe.Unreadable(j.Cluster) > 0 {
-		j.report(unprotected, api.FaultNodeLacks, "the newest recovery points of group "+j.name+" cannot be read, because data at the provider is damaged",
+		j.report(unprotected, api.FaultNodeLacks, "the newest recovery points of "+j.subject()+" cannot be read, because data at the provider is damaged",
 			api.Step("check the disks of the provider nodes; the gateway resends the affected blocks automatically. To repair from other nodes", "weir scrub"))
 	}
 	if j.lacksProtector() {
@@ -155,7 +155,7 @@ func (j *judgement) checkPoints() {
 	}
 	if g.LagSeconds > limit && !g.LagUnknown {
 		j.add(finding{effect: behind, rule: api.RuleLag, next: j.detailsCommand(),
-			text:   fmt.Sprintf("group %s is %s behind, more than its limit of %s", j.name, api.Age(g.LagSeconds), api.Age(limit)),
+			text:   fmt.Sprintf("%s is %s behind, more than its limit of %s", j.subject(), api.Age(g.LagSeconds), api.Age(limit)),
 			action: api.Step("to see what slows it down"+onGateway(g), "weir group lag "+shell.Word(g.Name))})
 	}
 }
@@ -214,21 +214,21 @@ func (j *judgement) countDisks() (gaps diskGaps) {
 
 func (j *judgement) checkDisks(gaps diskGaps) {
 	if len(gaps.failed) > 0 {
-		j.report(standbyFailed, gaps.failedRule, "group "+j.name+" has no usable standby disk for "+volumesText(gaps.failed),
+		j.report(standbyFailed, gaps.failedRule, j.subject()+" has no usable standby disk for "+j.volumesText(gaps.failed),
 			api.Step("to see what is wrong with the disks", "weir disk list"))
 	}
 	if r := j.out.Recovery; len(gaps.pending) > 0 {
-		j.report(standbyMissing, api.RuleStandbyMissing, "group "+j.name+" lacks the standby disk that is configured for "+volumesText(gaps.pending),
+		j.report(standbyMissing, api.RuleStandbyMissing, "group "+j.name+" lacks the standby disk that is configured for "+j.volumesText(gaps.pending),
 			api.Step("correct the entry under disks in the configuration; to see why the disk was not added", "weir events"))
 	} else if len(gaps.missing) > 0 && r.StandbyRequired {
-		j.report(standbyMissing, api.RuleStandbyMissing, "group "+j.name+" has no standby disk for "+volumesText(gaps.missing),
+		j.report(standbyMissing, api.RuleStandbyMissing, j.subject()+" has no standby disk for "+j.volumesText(gaps.missing),
 			addDiskAdvice(j.Group, gaps.missing, r.StandbyVolumes > 0))
 	}
 	if len(gaps.partial) > 0 {
 		if j.out.Kind != "" {
 			j.addFirstCopy()
 		}
-		j.report(firstSync, api.RuleUnprotected, "group "+j.name+" cannot be recovered until the first sync of "+volumesText(gaps.partial)+" is complete",
+		j.report(firstSync, api.RuleUnprotected, j.subject()+" cannot be recovered until the first sync of "+j.volumesText(gaps.partial)+" is complete",
 			api.Step("to follow its progress"+onGateway(j.Group), "weir wait "+shell.Word(gaps.partial[0])))
 	}
 }
