@@ -262,7 +262,7 @@ func (w *wording) atNode(name string) {
 // machines names or counts the machines, followed by the matching verb.
 func (w *wording) machines(singular, plural string) string {
 	if len(w.Machines) == 1 {
-		return "machine " + w.Machines[0] + " " + singular
+		return "machine " + w.members[0].Title() + " " + singular
 	}
 	return fmt.Sprintf("%d machines %s", len(w.Machines), plural)
 }

@@ -78,8 +78,10 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 		}
 		s, state := site.Describe(stage, members), string(stage)+" "+p.machines
 		switch was := l.announced[ids[0]].Stage; {
-		case stage == "" && (was == api.SiteFailingBack || was == api.SiteFailbackStalled):
+		case stage == "" && (was == api.SiteFailingBack || was == api.SiteFailbackStalled || was == api.SiteHostBack):
 			s.Text = "The failback has finished. " + s.Text
+		case stage == api.SiteHostBack && (was == api.SiteFailingBack || was == api.SiteFailbackStalled):
+			s.Text = "The failback has not returned every machine. " + s.Text
 		case stage == api.SiteHostBack && was == api.SiteFailedOver: // the nodes may see the hosts return in different steps
 			state = string(stage)
 		case stage == api.SiteHostBack && (was == "" || was == api.SiteHostLost):

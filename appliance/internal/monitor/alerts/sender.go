@@ -125,7 +125,7 @@ func (s *Sender) Close() {
 	s.wg.Wait()
 }
 
-// Send queues m for the mail receivers if it has a Topic, and otherwise for the webhooks. A full queue drops its oldest message, other
+// Send queues m for the mail receivers if it has a Topic, and otherwise for the webhooks. A full queue drops its oldest alert, other
 // than the one being sent.
 func (s *Sender) Send(m Message) {
 	for _, l := range s.all() {
@@ -166,8 +166,9 @@ func (s *Sender) queue(l *line, m Message) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.waiting) == queueMax {
-		s.log.Error("an alert was not sent, because too many are queued", "to", l.to.Name(), "rule", l.waiting[1].Rule, "subject", l.waiting[1].Subject)
-		l.waiting = slices.Delete(l.waiting, 1, 2)
+		i := 1 + max(0, slices.IndexFunc(l.waiting[1:], func(m Message) bool { return m.Status != statusLetter }))
+		s.log.Error("an alert was not sent, because too many are queued", "to", l.to.Name(), "rule", l.waiting[i].Rule, "subject", l.waiting[i].Subject)
+		l.waiting = slices.Delete(l.waiting, i, i+1)
 	}
 	l.waiting = append(l.waiting, m)
 	select {
