@@ -195,13 +195,15 @@ func scalar(t reflect.Type) object {
 func (s *schemas) structure(t reflect.Type) object {
 	props := object{}
 	required := []string{}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for _, f := range reflect.VisibleFields(t) {
 		name, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name == "-" {
 			continue
 		}
 		p := s.of(f.Type)
+		if f.Anonymous { // JSON has the fields of an embedded struct in its place
+			continue
+		}
 		if doc := f.Tag.Get("doc"); doc != "" {
 			p["description"] = doc
 		}

@@ -23,7 +23,8 @@ func TestReleasedAPI(t *testing.T) {
 	}
 	for _, document := range documents {
 		for s := range statementsOf(t, document) {
-			if !now[s] {
+			// Some releases describe an embedded struct as a property without a name, which no message has.
+			if !now[s] && !strings.Contains(s, " properties  ") && !strings.HasSuffix(s, " required = ") {
 				t.Errorf("%s: gone: %s", document, s)
 			}
 		}
