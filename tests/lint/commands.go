@@ -24,8 +24,8 @@ var fragment = regexp.MustCompile(`weir(?: group |(?: [a-z][a-z-]*){1,3})$`)
 // verb matches a verb of package fmt. The groups are the explicit argument index and the letter.
 var verb = regexp.MustCompile(`%[-+# 0-9.]*(?:\[(\d+)\])?([a-zA-Z%])`)
 
-// quoting matches the expressions whose values are safe in a command.
-var quoting = regexp.MustCompile(`^(shell\.\w+|(api\.)?GroupArgument|strconv\.(Itoa|Format\w+))\(|^quoted`)
+// quoting matches the expressions whose values are safe in a command. api.Selection.Flags quotes its names.
+var quoting = regexp.MustCompile(`^(shell\.\w+|(api\.)?GroupArgument|strconv\.(Itoa|Format\w+))\(|^quoted|\.Flags\(\)$`)
 
 // UnquotedArguments returns the expressions that f inserts into a printed command without package shell. It examines format
 // strings and concatenations. A variable that holds quoted text says so by a name that starts with "quoted".

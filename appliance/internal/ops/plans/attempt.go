@@ -257,10 +257,10 @@ func (a *attempt) checkForce() error {
 			lost = append(lost, flag)
 		}
 	}
-	if flags := strings.Join(lost, " "); flags != "" && a.in.Machines == "" && a.run.At == "" && len(a.skipped)+len(a.start)+len(a.leaveOff) == 0 {
-		steps = append(steps, api.Step("to fail over only the machines of the lost hosts", "weir failover --plan "+shell.Word(a.in.Plan)+" "+flags))
-	} else if flags != "" { // a whole command would drop the other options
-		steps = append(steps, "to fail over only the machines of the lost hosts, select them with "+flags)
+	if quoted := strings.Join(lost, " "); quoted != "" && a.in.Machines == "" && a.run.At == "" && len(a.skipped)+len(a.start)+len(a.leaveOff) == 0 {
+		steps = append(steps, api.Step("to fail over only the machines of the lost hosts", "weir failover --plan "+shell.Word(a.in.Plan)+" "+quoted))
+	} else if quoted != "" { // a whole command would drop the other options
+		steps = append(steps, "to fail over only the machines of the lost hosts, select them with "+quoted)
 	} else {
 		steps = append(steps, api.Step("to move the machines without losing writes", "weir migrate cutover --plan "+shell.Word(a.in.Plan)+a.in.Flags()))
 	}
@@ -269,7 +269,7 @@ func (a *attempt) checkForce() error {
 }
 
 // withdrawResults takes the success from the wanted machines of a finished failover that have to be started: those that have gone off
-// since, those that were left off and are asked for now, and those that have returned to a site that is lost once more.
+// since, those that were left off and are requested, and those that have returned to a site that is lost once more.
 func (a *attempt) withdrawResults(ctx context.Context) error {
 	r := a.run
 	off := a.hypervisors.NotRunning(ctx, r.Run)

@@ -84,6 +84,16 @@ func TestFailoverOfASelection(t *testing.T) {
 			s.t.Error("the request has only followed the first run", err)
 		}
 	})
+	scenario(t, "after another host was moved", func(s *fakeSite) {
+		s.must(s.move(rpc.MovePrepare))
+		s.db.Contact.State, s.web.Contact.State, s.disks = api.GatewayMoved, api.GatewayMoved, nil
+		s.must(s.move(rpc.MoveStart))
+		s.finish(api.ResultPassed)
+		s.refuses("may already have started", s.failover)
+		s.addVM("gw2", "erp")
+		s.must(s.set("shop", siteFile))
+		s.expectFailover(all, "db:skip web:skip erp:start")
+	})
 	twoHosts("a drill of a part proves nothing about the rest", func(s *fakeSite, _ *rpc.GroupStatus) {
 		s.must(s.drill())
 		s.finish(api.ResultFailed)

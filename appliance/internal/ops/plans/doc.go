@@ -7,6 +7,8 @@
 // A planned move waits for its cutovers before it gets a worker. Either one gateway orders them (movegateway.go), or the nodes do
 // (movenode.go).
 //
+// The stored members of a plan may be outdated. Service.view and Service.updatePlan compute them from the cluster's groups.
+//
 // # Invariants
 //
 //   - Every change is a compare-and-swap in Raft. A run is started or reopened together with a change of its plan's record, so two nodes

@@ -52,7 +52,7 @@ func (p *plan) hasAsOther(c claims, groups groupSet, id string) bool {
 		return false
 	case cmp.Or(c.others[describe.HomeGateway(g)], c.others[""]) != p.name():
 		return false
-	case describe.HasLeft(g) && !describe.FailedOver(g): // after a cutover, only the plan that has moved it needs it
+	case leftHome(g) && describe.FailoverTerm(g) == 0: // after a cutover, only the plan that has moved it needs it
 		return p.newest(func(r *runRecord) bool { return r.Kind == api.RunMove && machineOf(r, id) != nil }) != nil
 	}
 	return groups.replacement(g) == nil

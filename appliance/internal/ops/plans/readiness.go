@@ -52,16 +52,6 @@ func (s *Service) CheckPlan(ctx context.Context, name string) (api.PlanStatus, e
 	return s.status(&checked, groups), err
 }
 
-// countAway returns the number of the plan's machines that have left their home.
-func (p *planRecord) countAway(groups groupSet) (n int) {
-	for _, id := range p.GroupIDs {
-		if isAway(groups[id], p.Node) {
-			n++
-		}
-	}
-	return n
-}
-
 // checkReadiness finds what would make a run of p fail at this node. An error means that the cluster could not be asked.
 func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups groupSet) (api.Readiness, error) {
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)

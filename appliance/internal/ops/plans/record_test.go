@@ -101,7 +101,7 @@ func TestReopenKeepsAStartedMachineOnItsHypervisor(t *testing.T) {
 		m.Group, m.Hypervisor, m.Phase, p.GroupIDs[m.GroupID] = m.GroupID, "old", api.MachineDone, m.GroupID
 		r.Machines, p.Plan.Machines = append(r.Machines, m), append(p.Plan.Machines, api.PlanMachine{Group: m.Group, Hypervisor: "new", CPUs: 2})
 	}
-	if !r.reopen(p) || r.State != api.RunRunning || r.Result != "" {
+	if r.reopenOnly(p, p.memberIDs()); r.State != api.RunRunning || r.Result != "" {
 		t.Fatalf("%+v", r.RunSummary)
 	}
 	for i, want := range []string{"done old 0", "pending old 2", "pending new 2"} {

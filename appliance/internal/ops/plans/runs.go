@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
-	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/shell"
 )
@@ -139,20 +138,11 @@ func succeeded(result string) bool {
 	return result == api.ResultPassed || result == api.ResultStarted || result == api.ResultDefined
 }
 
-// reopen prepares a finished failover or move for another attempt at the machines that have not succeeded, with the plan as it is now.
-// It reports false if there is nothing left to do.
-func (r *runRecord) reopen(p *plan) bool {
-	ids := map[string]bool{}
-	for _, m := range r.Machines {
-		ids[m.GroupID] = true
-	}
-	return r.reopenOnly(p, ids)
-}
-
-// reopenOnly is reopen for the groups with the IDs.
-func (r *runRecord) reopenOnly(p *plan, ids map[string]bool) bool {
+// reopenOnly prepares a finished failover or move for another attempt at those of the groups with the IDs whose machines have not
+// succeeded, with the plan as it is now.
+func (r *runRecord) reopenOnly(p *plan, ids map[string]bool) {
 	if !slices.ContainsFunc(r.Machines, func(m api.RunMachine) bool { return ids[m.GroupID] && !succeeded(m.Result) }) {
-		return false
+		return
 	}
 	r.State, r.Result, r.Error, r.Ended = api.RunRunning, "", "", time.Time{}
 	r.Networks, r.SameNetworks = p.Plan.Networks, p.Plan.SameNetworks
@@ -170,7 +160,6 @@ func (r *runRecord) reopenOnly(p *plan, ids map[string]bool) bool {
 		}
 	}
 	slices.SortStableFunc(r.Machines, func(a, b api.RunMachine) int { return a.Step - b.Step })
-	return true
 }
 
 // entry returns the plan's machine whose group has the ID.
@@ -185,12 +174,10 @@ func (p *plan) entry(id string) (api.PlanMachine, bool) {
 func (p *plan) holder(groups groupSet, id string) *runRecord {
 	g := groups[id]
 	return p.newest(func(r *runRecord) bool {
-		if r.Terms[id] == 0 || r.Kind == api.RunFailover {
-			return r.Terms[id] != 0 && r.Terms[id] == leftAt(g)
+		if m := machineOf(r, id); m != nil && r.Kind == api.RunMove {
+			return r.hasMoved(*m, g)
 		}
-		// A gateway at the standby site may have taken the group since the move, in a later term.
-		live := g.GetMachine().GetLive()
-		return describe.FailoverTerm(g) == 0 && (r.Terms[id] == leftAt(g) || live.GetCutover() && live.GetRun() == r.ID)
+		return r.Terms[id] != 0 && r.Terms[id] == leftAt(g)
 	})
 }
 
@@ -207,14 +194,14 @@ func (r *runRecord) current(groups groupSet) bool {
 	return false
 }
 
-// recordTerms notes the session terms of the groups that have left their gateways.
+// recordTerms notes the session terms of the groups that the failover r has fenced.
 func (r *runRecord) recordTerms(groups groupSet) {
 	earlier := r.Terms
 	r.Terms = map[string]uint64{}
 	for _, m := range r.Machines {
 		g := groups[m.GroupID]
 		// A machine with which a failover has already finished may have left by another run.
-		if isAway(g, r.Node) && (r.Kind != api.RunFailover || m.Result == "" || earlier[m.GroupID] == leftAt(g)) {
+		if isAway(g, r.Node) && (m.Result == "" || earlier[m.GroupID] == leftAt(g)) {
 			r.Terms[m.GroupID] = leftAt(g)
 		}
 	}
