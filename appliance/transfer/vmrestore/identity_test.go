@@ -12,7 +12,8 @@ import (
 
 //weir:extra
 func TestDisksAreMatchedByIdentity(t *testing.T) {
-	runCases(t, map[string]func(*rig){"exchanged": exchangedDisks, "replaced": replacedDisk, "unsent": unsentDisk, "excluded": excludedName, "only": onlyOneDisk})
+	runCases(t, map[string]func(*rig){"exchanged": exchangedDisks, "replaced": replacedDisk, "unsent": unsentDisk, "excluded": excludedName,
+		"bus": excludedNameOnAnotherBus, "only": onlyOneDisk})
 }
 
 // newID is the ID of a disk that was added at the standby site.
@@ -117,6 +118,15 @@ func excludedName(r *rig) {
 	if got := r.identify(); !slices.Equal(got, append(ids, newID)) {
 		r.t.Errorf("the disks have the IDs %v", got)
 	}
+}
+
+func excludedNameOnAnotherBus(r *rig) {
+	c, ids := twoDisks(1), r.identify()
+	r.target.Exclude = []string{"vda"}
+	p := r.commitAs(disks{"hda": c["hda"], "vda": c["hdb"]}, ids...)
+	p.Definition.Disks[1].Bus = "virtio"
+	r.syncTo(p, Options{})
+	r.release(disks{"hda": c["hda"], "vdb": c["hdb"]})
 }
 
 func onlyOneDisk(r *rig) {

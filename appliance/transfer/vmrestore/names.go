@@ -16,7 +16,7 @@ func nameOf(disk *virt.Node) string { return disk.Find("target").Attr("dev") }
 func prefixOf(name string) string { return name[:min(len(name), 2)] }
 
 // nameDisks gives each disk the name that it has at the point, because the restored guest expects it there. If a drive that stays has
-// that name, or rounds exclude it, the disk gets a free one. before lists the drives of the domain.
+// that name, or rounds exclude it, the disk gets a free one on the same bus. before lists the drives of the domain.
 func (j *job) nameDisks(before []*drive) {
 	taken := slices.Clone(j.target.Exclude)
 	for _, x := range j.domain.root.All("devices", "disk") {
@@ -27,7 +27,7 @@ func (j *job) nameDisks(before []*drive) {
 	names := map[*disk]string{}
 	for _, choose := range []func(*disk) string{
 		func(d *disk) string { return d.Name },
-		func(d *disk) string { return nameOf(d.element) },
+		(*disk).presentName,
 		func(d *disk) string { return freeName(prefixOf(d.Name), taken) },
 	} {
 		for _, d := range j.disks {
@@ -57,6 +57,14 @@ func (j *job) nameDisks(before []*drive) {
 	for _, d := range moved {
 		j.dropIfTaken(d.element, "address")
 	}
+}
+
+// presentName returns the disk's name in the domain, or "" if that is on another bus, for which the restored guest may have no driver.
+func (d *disk) presentName() string {
+	if name := nameOf(d.element); prefixOf(name) == prefixOf(d.Name) {
+		return name
+	}
+	return ""
 }
 
 func freeName(prefix string, taken []string) string {

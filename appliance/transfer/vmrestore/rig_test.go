@@ -89,7 +89,7 @@ func (r *rig) read(path string) []byte {
 func (r *rig) commit(c disks) Point {
 	def, volumes := machinedef.Default(api.FirmwareBIOS), map[string][]byte{}
 	def.MemoryBytes, def.NICs[0].Network = 64<<20, "lan"
-	for _, name := range []string{"hda", "hdb", "hdd", "nvram"} {
+	for _, name := range []string{"hda", "hdb", "hdd", "vda", "nvram"} {
 		if c[name] != nil {
 			volumes["m-"+name] = c[name]
 		}
