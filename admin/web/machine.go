@@ -46,9 +46,10 @@ func (m machineDetail) HasPoints() bool {
 // CopiedHere reports whether this daemon receives the machine's rounds.
 func (m machineDetail) CopiedHere() bool { return isCopied(m.Own) }
 
-// Restorable reports whether the machine's gateway can put it back to a recovery point.
+// Restorable reports whether the machine's gateway can put it back to a recovery point. At the standby site, that is the gateway
+// that has taken over its protection.
 func (m machineDetail) Restorable() bool {
-	return m.Kind == api.SourceVM && !m.Away && m.State != api.MachineRetired
+	return m.Kind == api.SourceVM && m.State != api.MachineRetired && (!m.Away || m.Protector != "" && m.Protector != m.Home.Gateway)
 }
 
 // CanFailBack reports whether the machine is a VM at the standby site.
@@ -122,9 +123,19 @@ func machineParts(ctx context.Context, v *visit) ([]part, error) {
 	m.Point, m.Problem = opened.Point, opened.Problem
 	g := m.Own
 	g.ID = m.GroupID
-	return []part{{"alerts", "banners", groupBanners(m.Own, v.status.Alerts)}, {"activity", "activity", activityOf(v.status, m.GroupID)},
+	return []part{{"alerts", "banners", m.banners(v.status)}, {"activity", "activity", activityOf(v.status, m.GroupID)},
 		{"state", "machinestate", m}, {"actions", "machineactions", m}, {"timeline", "timeline", v.timeline(ctx, g, m.Point)},
 		{"selected", "selectedpoint", m}, {"manage", "managemachine", m}}, nil
+}
+
+// banners returns the machine's problems. If an incident concerns it, the site's situation takes the place of those that it explains.
+func (m machineDetail) banners(st api.Status) banners {
+	s := situationOf(st)
+	if s == nil || !s.isIncident() || !slices.Contains(s.Machines, m.Name) {
+		return groupBanners(m.Own, st.Alerts)
+	}
+	st.Alerts = slices.DeleteFunc(slices.Clone(st.Alerts), func(a api.Alert) bool { return a.Group == "" || !m.Own.Called(a.Group) })
+	return s.banners(st)
 }
 
 // restorePreview is the confirmation of a restore.

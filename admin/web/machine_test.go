@@ -21,6 +21,17 @@ func TestMachinePage(t *testing.T) {
 	expectPage(t, site, "/machines/web1", "<h1>web1 ")
 }
 
+func TestMachineAtTheStandbySite(t *testing.T) {
+	f := withMachines(api.RoleProvider, 1)
+	f.status.Situation = &api.Situation{Stage: api.SiteFailedOver, Level: "warning", Text: "It was failed over.", Machines: []string{"web0"}}
+	f.machines.Hosts = append(f.machines.Hosts, api.MachineHost{Gateway: "dr", Page: "https://dr:8482/"})
+	m, site := &f.machines.Items[0], newSite(t, f)
+	m.Away = true
+	expectPage(t, site, "/machines/web0", "It was failed over.", "!restore-there")
+	m.Protector, m.Group = "dr", "dr/web0"
+	expectPage(t, site, "/machines/web0", "restore-there", "https://dr:8482/machines/g0")
+}
+
 func TestRetiring(t *testing.T) {
 	f := withMachines(api.RoleProvider, 1)
 	site := newSite(t, f)

@@ -138,6 +138,7 @@ await scenario(async () => {
     await write(facts.standby, 3);
     await toMachine(node);
     await sees(node, "#state", /Failed over.*standby site, on p1/s);
+    await link(node, "Restore on dr").waitFor();
   });
 
   await step("the plan is failed back", node, async () => {
