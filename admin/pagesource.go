@@ -143,6 +143,10 @@ func (p pageSource) PointFiles(ctx context.Context, group, point, volume, path s
 	return p.backend.PointFiles.PointFiles(ctx, group, point, volume, path, limit)
 }
 
+func (p pageSource) MachineStatus(name string) (api.MachineStatus, error) {
+	return p.backend.Machines.MachineStatus(name)
+}
+
 func (p pageSource) MachineList() (api.MachineList, error) {
 	return p.backend.Machines.MachineList()
 }

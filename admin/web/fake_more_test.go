@@ -69,7 +69,7 @@ func (f *fake) Clones(ctx context.Context) ([]api.Clone, error) {
 }
 
 func (f *fake) Retention(context.Context, string) (api.RetentionPlan, error) {
-	return api.RetentionPlan{}, nil
+	return api.RetentionPlan{Default: true}, nil
 }
 
 func (f *fake) Diff(_ context.Context, volume, from, to string, _ int, report func(api.Progress)) (api.SnapshotDiff, error) {

@@ -8,6 +8,15 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+func (f *fake) MachineStatus(name string) (api.MachineStatus, error) {
+	for _, m := range f.machines.Items {
+		if m.Name == name || m.GroupID == name {
+			return m, nil
+		}
+	}
+	return api.MachineStatus{}, api.ErrNotFound
+}
+
 func (f *fake) SiteReport() (api.SiteReport, error) {
 	r := api.SiteReport{Made: time.Now(), Summary: "All machines are protected.", Hosts: f.machines.Hosts,
 		Storage: []api.ReportStorage{{Host: "p1", Space: api.Space{Path: "/srv/standby", FreeBytes: 1 << 30, SizeBytes: 1 << 40, FullSeconds: 12 * day.Seconds()}}}}

@@ -38,7 +38,7 @@ func withoutDetails(page string) string {
 // walk visits one page for each path that can be reached without opening the details or the manual, and again with a selected point.
 func walk(t *testing.T, site http.Handler, visit func(path, page string)) {
 	seen := map[string]bool{}
-	for queue := []*url.URL{{Path: "/"}}; len(queue) > 0; queue = queue[1:] {
+	for queue := []*url.URL{{Path: "/"}}; len(queue) > 0 && !t.Failed(); queue = queue[1:] {
 		at, key := queue[0], queue[0].Path
 		if at.Query().Has("point") {
 			key += "?point"
@@ -56,7 +56,7 @@ func walk(t *testing.T, site http.Handler, visit func(path, page string)) {
 			}
 		}
 	}
-	if !seen["/machines/g0/files?point"] || !seen["/settings"] {
+	if !t.Failed() && (!seen["/machines/g0/files?point"] || !seen["/settings"]) {
 		t.Errorf("the walk has only reached %v", seen)
 	}
 }

@@ -55,18 +55,6 @@ func (m machineDetail) Restorable() bool {
 // CanFailBack reports whether the machine is a VM at the standby site.
 func (m machineDetail) CanFailBack() bool { return canFailBack(m.MachineStatus) }
 
-// findMachine returns the index of the machine that has a name or a group ID, or else of the only one whose VM has that name, or -1.
-func findMachine(all []api.MachineStatus, name string) int {
-	if i := slices.IndexFunc(all, func(m api.MachineStatus) bool { return m.Name == name || m.GroupID == name }); i >= 0 {
-		return i
-	}
-	renamed := func(m api.MachineStatus) bool { return m.VMName == name }
-	if i := slices.IndexFunc(all, renamed); !slices.ContainsFunc(all[i+1:], renamed) {
-		return i
-	}
-	return -1
-}
-
 // machine returns the machine that the page is about.
 func (v *visit) machine() (machineDetail, error) {
 	list, err := v.site.opt.Source.MachineList()
@@ -74,11 +62,13 @@ func (v *visit) machine() (machineDetail, error) {
 		return machineDetail{}, err
 	}
 	name := v.http.PathValue("machine")
-	i := findMachine(list.Items, name)
-	if i < 0 {
-		return machineDetail{}, fmt.Errorf("%w: machine %q", api.ErrNotFound, name)
+	if opened, ok := v.model.(machineDetail); ok { // its VM may be renamed while the page is open
+		name = opened.GroupID
 	}
-	m := list.Items[i]
+	m, err := v.site.opt.Source.MachineStatus(name)
+	if err != nil {
+		return machineDetail{}, err
+	}
 	gateway, _, _ := strings.Cut(m.Group, "/")
 	own, _ := v.status.Group(m.GroupID) // a gateway also lists machines that have left it
 	return machineDetail{machineRow: v.machineRow(m), Own: own, Gateway: v.gatewayLink(list, gateway), Viewer: v.viewer,

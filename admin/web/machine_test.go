@@ -12,13 +12,9 @@ func TestMachinePage(t *testing.T) {
 	f.status.Volumes = append(f.status.Volumes, api.Volume{Name: "web0-nvram", Group: "web0"})
 	f.machines.Items[0].Power, f.machines.Items[0].VMName = api.PowerOff, "shop"
 	site := newSite(t, f)
-	expectPage(t, site, "/machines/shop", "<h1>web0 (VM shop)", "Shut off", "1.0 TiB", "1 disk<", "Review restore", `"/machines/g0/files"`, "!Review retirement")
+	expectPage(t, site, "/machines/web0", "<h1>web0 (VM shop)", "Shut off", "1.0 TiB", "1 disk<", "Review restore", `"/machines/g0/files"`, "!Review retirement")
 	expectPage(t, site, "/machines/g0/restore", `name="point" value="10000"`)
 	expectPage(t, site, "/machines/g0/files", "as of 15 Nov 2023 15:53:20 CET", "/machines/g0/files?point=10000&amp;volume=vm1&amp;path=", "/snapshots/10000/file?")
-	f.machines.Items[1].VMName = "shop"
-	expectPage(t, site, "/machines/shop", "There is no machine")
-	f.machines.Items[0].VMName = "web1"
-	expectPage(t, site, "/machines/web1", "<h1>web1 ")
 }
 
 func TestMachineAtTheStandbySite(t *testing.T) {

@@ -149,6 +149,9 @@ func (in inventory) banners(st api.Status) banners {
 		s.Mark, s.Text = "warn", strings.TrimSuffix(s.Text, ".")+", but "+english.Plural(in.Unprotected, "VM is", "VMs are")+" not."
 		s.Label, s.Link = "Select VMs to protect", "/protect"
 	}
+	if out.Summary.Mark == "ok" && slices.ContainsFunc(in.Rows, func(m machineRow) bool { return m.NeedsAttention() || len(m.Recovery.Problems) > 0 }) {
+		out.Summary = stateLabel{"warn", "A machine below has a problem."}
+	}
 	return out
 }
 

@@ -61,7 +61,7 @@ func TestOnlyActionsThatApply(t *testing.T) {
 	f := withMachines(api.RoleGateway, 2)
 	f.machines.Items[1].Away = true
 	site := newSite(t, f)
-	expectPage(t, site, "/machines/web0?point=500", "Create snapshot", "Review restore", "!Fail back", "!Run drill")
+	expectPage(t, site, "/machines/web0?point=500", "Review restore", "Create snapshot", "!Fail back", "!Run drill")
 	expectPage(t, site, "/machines/web1?point=500", "Fail back", "!Review restore")
 	expectPage(t, site, "/machines/g0/restore?point=500&digest=d", "will be shut down", "/images/web.qcow2", "/machines/web0/restore", `value="d"`, `name="stop"`, "data-confirm")
 	expectPage(t, site, "/machines/g0/restore?point=500&only=vda,+vdb&start=on", `name="start"`, `name="only" value="vda, vdb"`, "!stays shut off")

@@ -5,7 +5,7 @@ func (s *Site) allPages() []*page {
 	return []*page{
 		s.overviewPage(), s.volumesPage(), s.volumePage(), s.topFilesFragment(),
 		s.groupsPage(), s.groupPage(), s.groupSettingsPage(), s.olderFragment(), s.diffFragment(), s.pointPage(), s.filesPage(),
-		s.machineFilesPage(), s.retireFragment(), s.reportPage(), s.defaultsFragment(),
+		s.machineFilesPage(), s.retireFragment(), s.enrollPage(), s.reportPage(), s.defaultsFragment(),
 		s.clusterPage(), s.pairPage(), s.migrationsPage(), s.migrationPage(), s.jobsPage(), s.eventsPage(), s.auditPage(), s.olderAudit(),
 		s.settingsPage(), s.failoverPage(), s.manualPage(),
 		s.recoveryPage(), s.planPage(), s.runPage(), s.planEditorPage(), s.drillPage(), s.movePage(),

@@ -56,6 +56,8 @@ type Source interface {
 
 	// MachineList answers at once, even during an outage.
 	MachineList() (api.MachineList, error)
+	// MachineStatus finds a machine by its name, the ID of its group or the name of its VM.
+	MachineStatus(name string) (api.MachineStatus, error)
 	// DraftPlan returns a plan file for the groups that are in no other plan.
 	DraftPlan(ctx context.Context, name string) (api.PlanSet, error)
 	ReviewFailover(ctx context.Context, in api.PlanFailoverRequest) (api.PlanReview, error)

@@ -31,8 +31,8 @@ var periods = []period{{"Hour", time.Hour}, {"Day", day}, {"Week", 7 * day}, {"M
 
 // timeline shows the recovery points of a machine or a group on a time axis. The query parameters period and until choose the section.
 type timeline struct {
-	All, Named int
-	Oldest     time.Time
+	All, Named     int
+	Oldest, Newest time.Time
 
 	From, To  time.Time
 	Ticks     []tick
@@ -124,7 +124,7 @@ func (v *visit) timeline(ctx context.Context, g api.Group, selected *api.Snapsho
 func (t *timeline) chooseSection(v *visit, points []api.Snapshot, selected *api.Snapshot) timeAxis {
 	byTime := func(a, b api.Snapshot) int { return a.Time.Compare(b.Time) } // a provider's clock may have gone back
 	oldest, newest := slices.MinFunc(points, byTime).Time, slices.MaxFunc(points, byTime).Time
-	t.Oldest, t.section = oldest, url.Values{}
+	t.Oldest, t.Newest, t.section = oldest, newest, url.Values{}
 	name, end := v.requestedSection(points)
 	var length time.Duration
 	for _, p := range periods {
@@ -225,6 +225,18 @@ func (t *timeline) linkNeighbours(points []api.Snapshot, selected *api.Snapshot)
 	if i > 0 {
 		t.addMove("next", "Next point", t.Link(points[i-1].Point))
 	}
+}
+
+// Caption names the part of the history that the axis covers.
+func (t timeline) Caption() string {
+	from, to := t.From, t.To
+	if t.Oldest.After(from) {
+		from = t.Oldest
+	}
+	if t.Newest.Before(to) {
+		to = t.Newest
+	}
+	return momentText(from) + " to " + momentText(to)
 }
 
 // HasTrouble reports whether a bar is red.
