@@ -39,6 +39,8 @@ func (f *fake) ReviewFailover(_ context.Context, in api.PlanFailoverRequest) (ou
 			Networks: []api.ReviewNetwork{{Name: "dmz", Bridge: "br1"}}}
 		if !selects(in.Selection, m) {
 			row.Action = api.ReviewSkip
+		} else if m.Away {
+			row.Action = api.ReviewKeep
 		} else if m.Power == api.PowerOff {
 			row.Action = api.ReviewDefine
 		}

@@ -56,7 +56,9 @@ func (v *visit) machineRow(m api.MachineStatus) machineRow {
 		row.Word.Text = "Host unreachable" // its recovery points are intact
 		return row
 	}
-	if m.Reason != "" {
+	if m.State == api.MachineTwoCopies && m.Away && len(m.Copies) == 1 && m.Copies[0].Power == "paused" && m.Copies[0].Gateway == m.Home.Gateway {
+		row.Word.Mark, row.Notes = "warn", []string{"its outdated copy on " + m.Home.Gateway + " is paused; a failback replaces that copy"}
+	} else if m.Reason != "" {
 		row.Notes = append(row.Notes, m.Reason)
 	}
 	for _, p := range m.Recovery.Problems {
@@ -86,6 +88,14 @@ func (m machineRow) urgency() int {
 type unprotectedRow struct {
 	api.UnprotectedVM
 	Host gatewayLink
+}
+
+// unprotectedOf returns a host's unprotected VMs, without the outdated copies of machines that run elsewhere.
+func unprotectedOf(list api.MachineList, h api.MachineHost) []api.UnprotectedVM {
+	return slices.DeleteFunc(slices.Clone(h.Unprotected), func(vm api.UnprotectedVM) bool {
+		isVM := func(p api.MachinePlace) bool { return vm.Name != "" && p.Gateway == h.Gateway && p.Domain == vm.Name }
+		return slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Away && (isVM(m.Home) || slices.ContainsFunc(m.Copies, isVM)) })
+	})
 }
 
 // inventory is the content of the page Machines.
@@ -122,7 +132,7 @@ func (v *visit) inventory(list api.MachineList) inventory {
 	slices.SortStableFunc(out.Rows, func(a, b machineRow) int { return b.urgency() - a.urgency() })
 	for _, h := range list.Hosts {
 		link := v.gatewayLink(list, h.Gateway)
-		for _, vm := range h.Unprotected {
+		for _, vm := range unprotectedOf(list, h) {
 			out.Unprotected++
 			if matches(vm.Name, h.Gateway, h.Hostname, "unprotected") {
 				out.VMs = append(out.VMs, unprotectedRow{vm, link})

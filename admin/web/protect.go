@@ -11,7 +11,7 @@ import (
 type protectForm struct {
 	api.HostVMs
 	Only    string                // the one VM that the address asks for
-	Standby api.ProtectionStandby // that of another machine
+	Standby api.ProtectionStandby // that of another machine, unless the cluster has a default
 	Problem *api.Problem          // why the VMs cannot be listed
 	Done    bool                  // the form was submitted, and the user has come from a node
 }
@@ -30,12 +30,12 @@ func (f protectForm) Offers() bool {
 type sourceHost struct {
 	Link                  gatewayLink
 	Machines, Unprotected int
-	Next                  bool // it is the first that protects nothing
+	Next                  bool // it is the first that has VMs left to protect
 }
 
 type sourceHosts struct {
 	Items    []sourceHost
-	Complete bool // each protects a machine
+	Complete bool // no host has VMs left to protect
 }
 
 func (s *Site) protectPage() *page {
@@ -55,14 +55,22 @@ func openProtect(ctx context.Context, v *visit) error {
 		if form.HostVMs, err = v.site.opt.Source.HostVMs(ctx, uri); err != nil {
 			form.Problem = api.ProblemOf(err)
 		}
-	}
-	for _, p := range v.status.Protections() {
-		if p.Standby != nil {
-			form.Standby = *p.Standby
-		}
+		form.Standby = v.usualStandby(ctx)
 	}
 	v.title, v.model = "Protect machines", form
 	return nil
+}
+
+func (v *visit) usualStandby(ctx context.Context) (standby api.ProtectionStandby) {
+	if defaults, err := v.site.opt.Source.Defaults(ctx); err == nil && defaults.StandbyDirectory != "" {
+		return standby
+	}
+	for _, p := range v.status.Protections() {
+		if p.Standby != nil {
+			standby = *p.Standby
+		}
+	}
+	return standby
 }
 
 func protectParts(_ context.Context, v *visit) ([]part, error) {
@@ -84,8 +92,10 @@ func protectParts(_ context.Context, v *visit) ([]part, error) {
 		if h.Standby && n == 0 {
 			continue
 		}
-		hosts.Items = append(hosts.Items, sourceHost{v.gatewayLink(list, h.Gateway), n, len(h.Unprotected), hosts.Complete && n == 0})
-		hosts.Complete = hosts.Complete && n > 0
+		unprotected := len(unprotectedOf(list, h))
+		complete := n > 0 && unprotected == 0
+		hosts.Items = append(hosts.Items, sourceHost{v.gatewayLink(list, h.Gateway), n, unprotected, hosts.Complete && !complete})
+		hosts.Complete = hosts.Complete && complete
 	}
 	return []part{{"hosts", "sourcehosts", hosts}}, nil
 }

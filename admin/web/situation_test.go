@@ -28,6 +28,14 @@ func TestBannersAgreeWithTheSituation(t *testing.T) {
 	expectPage(t, site, "/", "Host unreachable", "!Unprotected")
 }
 
+func TestOutdatedVMsAreNotOffered(t *testing.T) {
+	f := withMachines(api.RoleProvider, 1)
+	m := &f.machines.Items[0]
+	m.Away, m.State, m.Copies = true, api.MachineTwoCopies, []api.MachinePlace{{Gateway: "gw1", Domain: "web0", Power: "paused"}}
+	f.machines.Hosts[0].Unprotected = []api.UnprotectedVM{{Name: "web0"}, {Name: "new"}}
+	expectPage(t, newSite(t, f), "/", "outdated copy on gw1 is paused", "Protect new", "!Protect web0")
+}
+
 func TestFailoverReview(t *testing.T) {
 	f := withLostHost()
 	site := newSite(t, f)
@@ -38,6 +46,8 @@ func TestFailoverReview(t *testing.T) {
 	expectPage(t, site, "/failover?machine=web2&time=2023-11-15T14:43:20Z", "everything later", `value="g2"`, `name="time" value="2023-11-15T14:43:20Z"`)
 	expectPage(t, site, "/failover?choose=1", "checked> web0", "data-skip> web2", "Review failover", "!/failover\" data-long")
 	expectPage(t, site, "/failover?time=noon", "RFC 3339", "!/failover\" data-long")
+	f.machines.Items[2].Away = true // an empty selection would fail over every machine
+	expectPage(t, site, "/failover?machine=web2", "nothing to fail over", "!/failover\" data-long")
 	f.machines.Items[1].Plan = ""
 	expectPage(t, site, "/failover", "web1 will not start", "Fail over 1 machine")
 	expectPage(t, site, "/failover?machine=web1", "in no recovery plan")

@@ -41,7 +41,8 @@ func TestLostSiteByMainButtons(t *testing.T) {
 	s.addVM(siteVM{name: "web", home: s.hosts[1], bridge: "dmz", standbyBridge: "dmz"})
 	playWith(t, ctx, "lostsite", map[string]any{"base": "http://" + s.node.Addresses.Admin, "mail": filepath.Join(s.dir, "mail"),
 		"setups": []string{setupURL(t, s.hosts[0].Daemon), setupURL(t, s.hosts[1].Daemon), setupURL(t, s.node)}},
-		map[string]func(){"cut the power": s.cutPower, "check the failover": s.checkFailover, "restore the power": s.restorePower, "check the failback": s.checkFailback})
+		map[string]func(){"cut the power": s.cutPower, "check the failover": s.checkFailover, "restore the power": s.restorePower,
+			"check the failback": s.checkFailback, "check the move": s.checkMove})
 }
 
 type siteHost struct {
@@ -249,5 +250,19 @@ func (s *lostSite) checkFailback() {
 	})
 	if n := len(s.box.Mails()); n > 6 {
 		s.t.Errorf("%d mails were sent", n)
+	}
+}
+
+// checkMove expects that only db has moved.
+func (s *lostSite) checkMove() {
+	db := s.vms[0]
+	if names := s.standby.libvirt.Virsh(s.t, "list", "--all", "--name"); names != s.domain(s.standby, db) {
+		s.t.Errorf("the standby host has %s", names)
+	}
+	if home, there := db.home.libvirt.Virsh(s.t, "domstate", "db"), s.standby.libvirt.Virsh(s.t, "domstate", s.domain(s.standby, db)); home == "running" || there != "running" {
+		s.t.Errorf("db is %s at home, and %s at the standby site", home, there)
+	}
+	for _, v := range s.vms[1:] {
+		s.expect(v.home, v, v.bridge)
 	}
 }

@@ -25,7 +25,7 @@
     const step = row.querySelector(".step").value, start = row.querySelector(".start").value, agent = row.querySelector(".agent");
     if (step === "exclude") return plan.exclude.push(machine.group);
     const unchanged = start === (machine.start ?? "") && agent.checked === agent.defaultChecked;
-    if (step === "" && (!plan.others || unchanged)) return;
+    if (step === "" && (!plan.others || !row.querySelector("[data-member]") || unchanged)) return;
     const checks = (machine.checks ?? []).filter((c) => c.kind !== "agent" || agent.checked);
     if (agent.checked && !agent.defaultChecked) checks.unshift({ kind: "agent" });
     plan.machines.push({ ...machine, step: Number(step) || plan.others.step, start: start || undefined, checks, other: undefined });

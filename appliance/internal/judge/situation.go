@@ -140,7 +140,7 @@ func (w *wording) standbyAdvice() (text string) {
 		text = "Start the machines that no plan has started. "
 	}
 	if exposed := slices.DeleteFunc(slices.Clone(w.members), func(m Member) bool { return m.Protector != "" }); len(exposed) > 0 {
-		text += sentence(w.site.about("", "", exposed).machines("is", "are")+" not protected there; check that a gateway runs on the standby host") + " "
+		text += sentence(w.site.about("", "", exposed).machines("is", "are")+" not protected there yet; if that lasts, check that a gateway runs on the standby host") + " "
 	}
 	return text
 }

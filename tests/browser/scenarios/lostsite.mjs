@@ -14,6 +14,7 @@ await scenario(async () => {
     await button.or(page.locator(".outcome.bad")).first().waitFor();
     const offered = await mainButtons.allInnerTexts();
     if (offered.length !== 1 || !offered[0].includes(name)) throw new Error(`want ${name}, but the main buttons are: ${offered}`);
+    await page.waitForLoadState();
     await plain(page);
     await photograph(name);
     for (const field of await page.locator("[data-confirm]:visible").all()) await field.fill(await field.getAttribute("data-confirm"));
@@ -76,7 +77,11 @@ await scenario(async () => {
     await firstPage("Hosts kvm1 and kvm2 are unreachable");
     await accessible(page, "site lost");
     await press("Fail over");
-    await sees(page, "#review", "2 machines will start");
+    await page.getByRole("link", { name: "Change the machines" }).click();
+    await page.waitForLoadState();
+    await page.getByLabel("All of host kvm2").click();
+    await press("Review failover");
+    await sees(page, "#review", /1 machine will start.*Not affected: web/s);
   });
 
   await step("the link in the mail leads to the failover", page, async () => {
@@ -113,5 +118,26 @@ await scenario(async () => {
   await step("the site is as before", page, async () => {
     await ask("check the failback");
     await firstPage("3 machines are protected.");
+  });
+
+  await step("saving the form keeps the plan", page, async () => {
+    await page.goto("/recovery/site");
+    const before = await page.locator("#plan-file").textContent();
+    await page.getByRole("link", { name: "Edit plan" }).click();
+    await press("Save plan");
+    const after = await page.locator("#plan-file").textContent();
+    if (after !== before) throw new Error(`the plan was\n${before}\nand is\n${after}`);
+  });
+
+  await step("one machine is moved", page, async () => {
+    await page.getByRole("link", { name: "Planned move" }).click();
+    await page.waitForLoadState();
+    for (const host of ["kvm1", "kvm2"]) await page.getByLabel(`All of host ${host}`).click();
+    await press("Move machines");
+    await sees(page, ".outcome.bad", "Select at least one");
+    await page.getByRole("checkbox", { name: "db" }).check();
+    await press("Move machines");
+    await sees(page, "#latest .cardhead", /Move.*powered on/s);
+    await ask("check the move");
   });
 });
