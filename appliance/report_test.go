@@ -6,36 +6,34 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/tests/harness/mailbox"
+	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-//weir:extra
+// The mail server is down, so that the reports of a week collect in the queues.
 func TestReportsOfAWeek(t *testing.T) {
-	box, c, began := mailbox.Start(t), testConfig(t), time.Now().Add(time.Hour)
+	c, server, began := testConfig(t), testenv.Address(t), time.Now().Add(time.Hour)
+	for _, every := range config.ReportIntervals {
+		c.Alerts.SMTP = append(c.Alerts.SMTP, config.SMTP{Server: server, TLS: config.Off, From: "weir@example.com", To: []string{"owner@example.com"}, Report: every})
+	}
 	s := start(t, api.RoleAll, c)
 	defer func() { stop(t, s) }()
-	to := box.Receiver()
-	for _, to.Report = range []string{"", api.ReportDaily, api.ReportWeekly} {
-		ending(t, nil)(s.alerting.AddAlertReceiver(t.Context(), to))
-	}
 	for day := range 8 {
-		s.alerting.Evaluate(began.AddDate(0, 0, day))
-		testenv.Until(t, "the mails are sent", func() bool { return len(s.alerting.Sender.Waiting()) == 0 })
-		if day == 3 {
+		if s.alerting.Evaluate(began.AddDate(0, 0, day)); day == 3 {
 			stop(t, s)
 			s = start(t, api.RoleAll, c)
-		} else {
-			s.alerting.Evaluate(began.AddDate(0, 0, day))
+		}
+		s.alerting.Evaluate(began.AddDate(0, 0, day))
+	}
+	reports := map[string]int{}
+	for _, q := range s.alerting.Sender.Waiting() {
+		for _, m := range q.Messages {
+			if strings.HasPrefix(m.Subject, "Report: ") {
+				reports[strings.TrimPrefix(q.Receiver, "mail server "+server+" ")]++
+			}
 		}
 	}
-	reports := 0
-	for _, m := range box.Mails() {
-		if strings.Contains(m.Subject, "Report: ") && strings.Contains(m.Body, c.Data) {
-			reports++
-		}
-	}
-	if reports != 7+1 {
-		t.Errorf("want seven daily reports and a weekly one: %q", box.Mails())
+	if len(reports) != 2 || reports["(daily report)"] != 7 || reports["(weekly report)"] != 1 {
+		t.Errorf("reports: %v", reports)
 	}
 }

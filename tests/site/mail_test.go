@@ -27,9 +27,9 @@ func TestMailsOfALostSite(t *testing.T) {
 		h.Virsh(t, "start", name)
 		s.protectOn(h, name, "--every", "10s", "--standby", s.named("disks"))
 	}
-	s.awaitStage(node, api.SiteUntested)
-	s.weir(node, "recovery", "set", s.planFile())
+	s.repeat(node, "recovery", "set", s.planFile())
 	s.awaitReady()
+	s.awaitStage(node, api.SiteUntested)
 	for _, name := range []string{node, "p2", "p3"} {
 		if name != node {
 			s.tool(s.binary, "cert", "issue", "--ca", s.named("certs/ca"), "--out", s.named("certs/"+name), "--role", "node", "--name", name)
@@ -38,6 +38,7 @@ func TestMailsOfALostSite(t *testing.T) {
 		_, err := client.Do(t.Context(), s.api(name), calls.AddAlertReceiver, calls.With[api.ReceiverCreate]{Body: box.Receiver()})
 		s.must(err)
 	}
+	s.repeat(node, "cluster", "site", "standby", "--node", "p2", "--node", "p3")
 	expected := 0
 	mailed := func(subject string) (body string) {
 		expected++
@@ -54,6 +55,7 @@ func TestMailsOfALostSite(t *testing.T) {
 		return body
 	}
 
+	s.awaitStage("p3", api.SiteUntested)
 	s.kill("gw1")
 	s.kill("gw2")
 	s.weir(node, s.printed(mailed("Hosts gw1 and gw2 are unreachable"), "weir")...)
@@ -77,7 +79,7 @@ func TestMailsOfALostSite(t *testing.T) {
 	for _, v := range s.vms {
 		s.standby.Virsh(t, "destroy", v.machine) // it has no operating system that could shut down
 	}
-	s.weir(node, strings.Fields(s.awaitStage(node, api.SiteHostBack).Command)[1:]...)
+	s.repeat(node, strings.Fields(s.awaitStage(node, api.SiteHostBack).Command)[1:]...)
 	for _, done := range []chan result{s.begin("gw1", "failback", "--plan", plan, "--yes"), s.begin("gw2", "failback", "--plan", plan, "--yes")} {
 		s.must((<-done).err)
 	}

@@ -121,7 +121,7 @@ func (w *wording) failBack(step api.SiteStep, label string) {
 		w.step(step, "Show how to return", "/machines/"+url.PathEscape(first.Name), "machine", "show", first.Name)
 		return
 	case w.site.status.Role != api.RoleProvider: // a gateway does not know the plan
-		w.step(step, label, "", "status")
+		w.step(step, "See how to fail back", "", "status")
 		w.Advice += " Start the failback at " + first.Live.Where() + "."
 	case w.Plan == "":
 		w.step(step, label, "/failback?machine="+url.QueryEscape(first.Name), "failback", first.Name)

@@ -146,6 +146,9 @@ func (s *watchedSite) expect(stage api.SiteStage, texts ...string) {
 	}
 }
 
+// The node restarts at another moment in each pass.
+//
+//weir:extra
 func TestEachStageIsMailedOnce(t *testing.T) {
 	for restartAt, ticks := 0, 1; restartAt < ticks; restartAt++ {
 		if restartAt%21 > 5 { // the first ticks of a stage are the critical ones
