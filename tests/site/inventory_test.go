@@ -34,6 +34,7 @@ func (s *site) createVM() {
 		name += fmt.Sprint(s.number())
 	}
 	s.usedNames = append(s.usedNames, name)
+	defer suspendGuests(s.vms)()
 	v := s.newVM(name, pick(s, s.sources()))
 	v.template = s.coin()
 	if s.log("== create", name, "at", v.home.gateway); !v.template {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -42,6 +43,9 @@ func ofMachines(vms ...*vm) selection {
 
 func (s *site) anySelection() selection {
 	one := s.anyVM()
+	if testing.Short() {
+		return ofMachines(one)
+	}
 	return pick(s, []selection{{vms: s.vms}, s.ofHost(one.home), ofMachines(s.vmsWhere(func(v *vm) bool { return v == one || s.coin() })...)})
 }
 
@@ -53,6 +57,7 @@ func (s *site) roundTrip(depart func(*site)) {
 	depart(s)
 	s.expectPlaces()
 	away := s.vmsWhere((*vm).away)
+	defer suspendGuests(s.vmsWhere(func(v *vm) bool { return !v.away() }))()
 	s.changeVMs(away)
 	if v := pick(s, away); len(away) > 1 && s.oneIn(3) {
 		s.failBack(selection{[]*vm{v}, []string{"--machine", v.machine}})

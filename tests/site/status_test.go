@@ -55,7 +55,8 @@ func (s *site) awaitAdvice(lost []*host) []string {
 		return nil
 	})
 	out := s.weir(node, "status")
-	for line := range strings.Lines(out) {
+	_, advice, _ := strings.Cut(out, "\n") // the heading begins with weir too
+	for line := range strings.Lines(advice) {
 		if args, found := strings.CutPrefix(strings.TrimSpace(line), "weir "); found {
 			return strings.Fields(args)
 		}

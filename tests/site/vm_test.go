@@ -145,6 +145,18 @@ func (v *vm) suspendGuest() (resume func()) {
 	return v.resumeGuest
 }
 
+// suspendGuests is like suspendGuest. It saves processor time while nothing reads the disks of the VMs.
+func suspendGuests(vms []*vm) (resume func()) {
+	for _, v := range vms {
+		v.guest.suspend()
+	}
+	return func() {
+		for _, v := range vms {
+			v.resumeGuest()
+		}
+	}
+}
+
 func (v *vm) resumeGuest() {
 	if !v.running || v.t.Failed() {
 		return
