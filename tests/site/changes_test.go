@@ -176,7 +176,7 @@ func (v *vm) grow(name string) {
 	defer v.suspendGuest()()
 	content := slices.Concat(v.now()[name], make(cells, 2))
 	if size := fmt.Sprint(len(content)*cellBytes, "B"); v.running {
-		v.virsh("blockresize", name, size)
+		v.resizeRunning(name, size)
 	} else {
 		v.log("qemu-img resize", name, size)
 		v.tool("qemu-img", "resize", "-f", d.format, d.image, size)

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// This file recovers from two races in libvirt that affect every user of its backup jobs, as "Administer a protected VM" in the
+// This file handles three races in libvirt that affect every user of its backup jobs, as "Administer a protected VM" in the
 // manual prescribes.
 
 // virshAsQEMUEnds runs a command while the VM's process ends. libvirtd can deadlock if a backup begins at that moment. It is then
@@ -53,4 +53,17 @@ func (v *vm) finishBlockJob(pivot bool) {
 		}
 		return v.virsh("blockjob", system.name, "--raw") == ""
 	})
+}
+
+// resizeRunning pauses the protection if a round is due. A resize just before a backup job makes that fail, which can crash libvirtd.
+func (v *vm) resizeRunning(disk, size string) {
+	if v.racing == nil && v.periodic == 0 {
+		v.virsh("blockresize", disk, size)
+		return
+	}
+	v.log("virsh blockresize", disk, size)
+	v.must(v.whilePaused(func() error {
+		_, err := v.host.TryVirsh("blockresize", v.domain.Name, disk, size)
+		return err
+	}))
 }
