@@ -134,7 +134,7 @@ func listPoint(ctx context.Context, d *guestVolume, files *origin.Files, path st
 		return out, err
 	}
 	if out.FileSystem == "" {
-		out.Notes = append(out.Notes, "The volume has no file system that Weir can read. Mount a clone of the point to see its files.")
+		out.Notes = append(out.Notes, "This disk has no file system that Weir can read. Mount a clone of the point to see its files.")
 		return out, nil
 	}
 	if why := files.ReplayWarning(); why != "" {

@@ -151,6 +151,7 @@ await scenario(async () => {
     await confirm(gateway, "shop", "Authorize failback");
     await sees(node, "#progress .word", "done");
     expectImage(3);
+    if (await virsh(facts.home, "domstate", "web") !== "running") throw new Error("the VM is not running at home");
     await link(node, "Machines").click();
     await sees(node, "#machines tbody tr", /web.*Protected.*gw1/);
   });
