@@ -42,7 +42,7 @@ func (s *site) defineOther(h *host, name string) {
 
 // storePacks lists the node's store packs that have data.
 func (s *site) storePacks() string {
-	return s.run("find", s.path("p1/replica"), "-ignore_readdir_race", "-name", "*.pack", "-size", "+64k")
+	return s.run("find", s.path("p1"), "-ignore_readdir_race", "-name", "*.pack", "-size", "+64k")
 }
 
 func (s *site) awaitHealthy() {

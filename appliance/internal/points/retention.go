@@ -73,10 +73,10 @@ func (s *Policies) requestedRule(ctx context.Context, in api.RetentionSet) (_ ap
 		return withLast(in.Retention), false, nil
 	}
 	st, err := s.cluster.Refresh(ctx)
-	if r := describe.Retention(st.GetDefaults().GetRule()); st.GetDefaults().GetRuleChosen() || r == weekRule() {
+	if r := describe.Retention(st.GetDefaults().GetRule()); st.GetDefaults().GetRuleChosen() || r == DefaultRetention() {
 		return r, true, nil
 	}
-	return weekRule(), false, err
+	return DefaultRetention(), false, err
 }
 
 func (s *Policies) withGroup(ctx context.Context, group string, do func(context.Context, ident.GroupID, string) (api.RetentionPlan, error)) (api.RetentionPlan, error) {
@@ -140,8 +140,8 @@ func (s *Policies) describeDrops(ctx context.Context, id ident.GroupID, name str
 	return out, nil
 }
 
-// weekRule returns the retention policy that covers one week.
-func weekRule() api.Retention { return describe.Retention(raftstore.DefaultRule()) }
+// DefaultRetention returns the retention policy that covers one week.
+func DefaultRetention() api.Retention { return describe.Retention(raftstore.DefaultRule()) }
 
 // retentionWatch holds the last seen lock and retention state of each group, by UUID. It lets every node, and the group's gateway,
 // report a change that was made elsewhere.

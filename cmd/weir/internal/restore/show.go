@@ -24,7 +24,11 @@ var actionTexts = map[api.RestoreAction]string{
 }
 
 func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
-	p.Line("Machine %s will be restored to point %d of %s.", v.Machine, v.Point.End, output.Time(v.Time))
+	title := v.Machine
+	if v.Domain != v.Machine && r.request.As == "" {
+		title = api.MachineTitle(v.Machine, v.Domain)
+	}
+	p.Line("Machine %s will be restored to point %d of %s.", title, v.Point.End, output.Time(v.Time))
 	overwrites := false
 	for _, d := range v.Disks {
 		text := actionTexts[d.Action]
