@@ -128,6 +128,7 @@ func TestRetireAndCancel(t *testing.T) {
 	s.refused(s.node, "locked for 7 days", "machine", "retire", "web", "--keep", "1", "--yes")
 	s.refused(s.node, "add --yes", "machine", "retire", "web")
 	retire := func() {
+		s.awaitStandbyFiles("web-vda.raw")
 		t.Log(s.weir(s.node, "machine", "retire", "web", "--keep", "30", "--yes"))
 		s.awaitStandbyFiles()
 		s.awaitDropped(s.a)
@@ -211,7 +212,7 @@ func TestRetireKeepsTheDisksOfAFailover(t *testing.T) {
 	awaitPower("")
 	s.prints("the disk p1:"+s.path("standby/web-vda.raw"), s.weir(s.node, "machine", "retire", "web", "--yes"))
 	s.awaitDropped(s.a)
-	s.awaitHealthy()
+	s.await(s.node, "the node is healthy", func(st api.Status) bool { return st.Health.State == api.HealthOK }) // an alert takes a minute to clear
 	s.weir(s.node, "machine", "retire", "web", "--keep", "none", "--yes")
 	s.await(s.node, "the group is deleted", func(st api.Status) bool { return len(st.Matching("web")) == 0 })
 	s.awaitStandbyFiles("web-vda.raw")

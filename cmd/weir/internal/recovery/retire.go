@@ -62,13 +62,13 @@ func (r *retirement) run(c *cobra.Command, d *client.Client, args []string) (out
 	if out, err = client.Do(c.Context(), d, calls.RetireMachine, in); err != nil || r.dryRun {
 		return out, err
 	}
-	if !r.yes {
+	if !r.yes && !r.remote.JSON {
 		if err := output.Text(c.ErrOrStderr(), func(p *output.Printer) { showRetirement(p, out) }); err != nil {
 			return out, err
 		}
-		if !cli.AtTerminal(c) || !cli.Confirmed(c, "Retire this machine?") {
-			return out, api.Advise(fmt.Errorf("%w: nothing was changed", exit.ErrUsage), "to retire the machine, add --yes")
-		}
+	}
+	if !r.yes && (!cli.AtTerminal(c) || !cli.Confirmed(c, "Retire this machine?")) {
+		return out, api.Advise(fmt.Errorf("%w: nothing was changed", exit.ErrUsage), "to retire the machine, add --yes")
 	}
 	in.Machine, in.Body.DryRun = out.GroupID, false
 	return client.Do(c.Context(), d, calls.RetireMachine, in)
