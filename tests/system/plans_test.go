@@ -146,6 +146,7 @@ func TestLifeOfAPlan(t *testing.T) {
 	}
 	s.setPlan(t, "shop", "steps: [{group: gw/m0, memory: 16T}]")
 	s.expect(t, s.node, "recovery check shop", 9, "of memory")
+	s.expect(t, s.node, "status --check", 9, "recovery plan shop is not ready")
 	s.awaitAlert(t, api.RulePlanNotReady)
 
 	// A scheduled drill passes, and its points stay pinned when a later drill fails.
