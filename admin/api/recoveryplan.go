@@ -87,8 +87,8 @@ func (c PlanCheck) String() string {
 
 // PlanSet is the request to create or replace a recovery plan.
 type PlanSet struct {
-	Source string        `json:"source,omitempty" doc:"the plan file, in YAML or JSON"`
-	Plan   *RecoveryPlan `json:"plan,omitempty" doc:"used if source is absent: the node writes the file, without the machines that are marked as other. A draft has both fields"`
+	Source string        `json:"source" doc:"the plan file, in YAML or JSON"`
+	Plan   *RecoveryPlan `json:"plan,omitempty" doc:"used if source is empty: the node writes the file, without the machines that are marked as other. A draft has both fields"`
 }
 
 // PlanStatus is a stored recovery plan with its state.
