@@ -212,7 +212,7 @@ func TestRetireKeepsTheDisksOfAFailover(t *testing.T) {
 	awaitPower("")
 	s.prints("the disk p1:"+s.path("standby/web-vda.raw"), s.weir(s.node, "machine", "retire", "web", "--yes"))
 	s.awaitDropped(s.a)
-	s.await(s.node, "the node is healthy", func(st api.Status) bool { return st.Health.State == api.HealthOK }) // an alert takes a minute to clear
+	s.awaitHealthy()
 	s.weir(s.node, "machine", "retire", "web", "--keep", "none", "--yes")
 	s.await(s.node, "the group is deleted", func(st api.Status) bool { return len(st.Matching("web")) == 0 })
 	s.awaitStandbyFiles("web-vda.raw")

@@ -146,7 +146,7 @@ func (s *Service) CancelRetirement(ctx context.Context, name string) error {
 			if disks := r.GetRetirement().GetDisks(); len(disks) > 0 {
 				return api.Advise(fmt.Errorf("%w: node %s is deleting the standby disks of machine %s", api.ErrConflict, disks[0].GetNode(), name), "try again in a moment")
 			}
-			r.Retirement = nil
+			r.Retirement, r.Sightings = nil, nil // the settings in a sighting would make an adoption assume that the standby disks exist
 			return nil
 		})
 		if err == nil {
