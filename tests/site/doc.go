@@ -17,7 +17,7 @@
 // A round trip begins by creating, renaming, migrating or retiring VMs. The plan was drafted for the first VM, and is never edited. As soon
 // as the status is ok, one or both hosts are lost and the printed advice is followed, or a selection of VMs is moved or failed over by
 // force. The VMs are then brought home, together or in two parts. Disks, firmware and power states change at each step, and daemons are
-// killed. Once the failback has begun, only the commands that Weir prints move it on. The test checks that:
+// killed. Once the failback has begun, only the advice that Weir prints moves it on. The test checks that:
 //
 //   - the standby host has exactly the lost or selected VMs, each on its own bridges, and the others stay protected at home;
 //   - a failover starts the VMs that ran until shortly before it, and no template; a move keeps every write and each power state;

@@ -48,12 +48,12 @@ func (s *site) failBack(chosen selection) {
 	for _, v := range f.returning {
 		v.finishRace()
 		resume := v.suspendGuest()
-		want[v], running[v] = v.remember(), v.running
+		want[v] = v.remember()
 		resume()
 	}
 	f.reach(api.StageStopping)
 	for _, v := range f.returning {
-		if v.running {
+		if running[v] = v.running; v.running {
 			f.awaitPowerButton(v)
 			v.halt()
 		}
@@ -140,6 +140,7 @@ func (f *failback) reach(stage string) {
 			return nil
 		}
 		f.followAdvice()
+		f.startDoubtful()
 		return errors.Join(fmt.Errorf("STUCK FAILBACK: %+v", f.run), f.failure)
 	})
 	f.log("the failback is", f.run.Stage)
@@ -161,6 +162,18 @@ func (f *failback) followAdvice() {
 			continue
 		}
 		f.commands[daemon] = f.begin(daemon, append(f.printed(f.run.Action, "weir"), "--yes")...)
+	}
+}
+
+// startDoubtful starts a VM if the failback asks for that. It may ask only if libvirt does not know why the VM is off.
+func (f *failback) startDoubtful() {
+	for _, v := range f.returning {
+		asks := func(m api.FailbackMachine) bool {
+			return m.Name == v.machine && strings.Contains(m.Error, "start the VM here")
+		}
+		if v.unclear && !v.template && !f.reached(api.StageStopping) && slices.ContainsFunc(f.run.Machines, asks) {
+			v.start()
+		}
 	}
 }
 

@@ -174,7 +174,9 @@ func (v *vm) resumeGuest() {
 
 func (v *vm) start() {
 	if !v.running {
-		v.virsh("start")
+		if v.virsh("start"); v.away() { // awaitPowerButton needs this flag, which a VM lacks if it has arrived shut off
+			v.call(v.host, func(l *libvirt.Libvirt) error { return l.DomainSetAutostart(v.domain, 1) })
+		}
 		v.running, v.unclear = true, false
 		v.resumeGuest()
 	}
