@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/appliance/setup/service"
 )
 
 // scanInterval is the longest time for which a new VM goes unnoticed.
@@ -29,6 +30,7 @@ type coverage struct {
 	lost    bool   // its machine expects rounds, but has no protector
 	retired bool
 	stopped bool // an operator has stopped its protection
+	planned bool // it is exempt only because it has come from the other site, and may have come for good
 	away    bool // its machine has left this host, so the VM is outdated
 }
 
@@ -57,8 +59,8 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 	switch {
 	case c.machine == "" && drillName.MatchString(d.Name):
 		return coverage{reason: "it belongs to a drill", exempt: true}
-	case c.machine == "" && d.Planned: // on a host with both roles, the other gateway protects it
-		return coverage{reason: "a recovery plan has defined it as the copy of another machine", exempt: true}
+	case c.machine == "" && d.Planned && slices.Contains(service.Configured(), service.SecondGateway): // the other gateway protects it
+		return coverage{reason: "a recovery plan has defined it for a machine of the other site", exempt: true, planned: true}
 	case c.machine == "":
 		return coverage{reason: "its protection was not requested"}
 	}
