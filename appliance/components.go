@@ -117,7 +117,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
-	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Clones: s.clones,
+	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Failovers: s.failovers, Clones: s.clones,
 		AnnounceMove: s.planMover.Announce, Groups: groups, Protections: s.protections, VMs: s.vms})
 	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
 	s.machines.Failback = s.failbacks.OfMachine

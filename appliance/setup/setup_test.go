@@ -21,7 +21,7 @@ func existing(t *testing.T, role service.Role, text string) *settings {
 
 func TestExistingGatewayKeepsItsSettings(t *testing.T) {
 	for _, text := range []string{"", "# empty\n", "{}", "# mine\nrpo: 5m # agreed\n", "\uFEFFrpo: 5m\r\nscratch:\r\n"} {
-		p := &planner{node: &settings{}, gateway: existing(t, service.Gateway, text)}
+		p := &planner{node: &settings{}, otherGateway: &settings{}, gateway: existing(t, service.Gateway, text)}
 		rpo := p.gateway.RPO
 		if err := p.configureGateway(); err != nil {
 			t.Fatalf("%q: %v", text, err)
@@ -31,7 +31,7 @@ func TestExistingGatewayKeepsItsSettings(t *testing.T) {
 		if g.NBD != config.Default().NBD || g.RPO != rpo || g.Scratch != DefaultScratch || strings.Contains(text, "mine") && !strings.HasPrefix(string(written), text) {
 			t.Errorf("%q has become %q", text, written)
 		}
-		if err := (&planner{node: &settings{}, gateway: g}).configureGateway(); err != nil || len(g.changed) > 0 {
+		if err := (&planner{node: &settings{}, otherGateway: &settings{}, gateway: g}).configureGateway(); err != nil || len(g.changed) > 0 {
 			t.Errorf("%q: a repetition changes %q: %v", text, g.changed, err)
 		}
 	}

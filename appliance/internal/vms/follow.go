@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -303,7 +304,8 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 			return seen
 		}
 		if isLiveCopy(m, p.self, d.Disks) {
-			if describe.HasLeft(g) && m.GetHome().GetGateway() != p.self {
+			readable := here.State.Active() || !slices.ContainsFunc(d.Disks, func(l vm.Location) bool { return strings.HasSuffix(l.Source, "@"+m.GetLive().GetClone()) })
+			if readable && describe.HasLeft(g) && m.GetHome().GetGateway() != p.self {
 				p.adopt(ctx, g, here)
 			}
 			here.State = vm.Off

@@ -100,7 +100,7 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 			p, err = s.propose(ctx, o, in)
 		}
 		switch {
-		case err != nil && (!needed || s.gateway.Permitted(o) || errors.Is(err, api.ErrUnavailable)):
+		case err != nil && (!needed || s.gateway.Permitted(o) || errors.Is(err, api.ErrUnavailable) || errors.Is(err, errStillProtected)):
 			return nil, fmt.Errorf("machine %s: %w", o.Name, err)
 		case err != nil:
 			refusals = errors.Join(refusals, fmt.Errorf("machine %s: %w", o.Name, err))

@@ -2,6 +2,7 @@
 //
 //	begin.go      a node checks a request, and chooses the machines and their homes
 //	node.go       a node's tasks, and the grants with which the standby site protects failed-over VMs
+//	filled.go     a node makes a VM readable that is shut off on a clone
 //	recycle.go    a node turns the disks of a failover into standby disks again, with changeddisks.go
 //	authorize.go  a gateway lists the effects on its host, and stores the permits
 //	inspect.go    the dry run at the home gateway

@@ -47,6 +47,9 @@ func (c Components) content(ctx context.Context, machine string, info *rpc.Point
 	return point, err
 }
 
+// errStillProtected usually means that the gateway has not learned of the failover yet.
+var errStillProtected = fmt.Errorf("%w: this gateway still protects the VM", api.ErrConflict)
+
 // checkStale returns an error unless the machine lives at the standby site, and this gateway does not protect the domain. Otherwise it
 // returns the result of checkAlone.
 func (c Components) checkStale(ctx context.Context, group string, d failback.Domain) (sighted int64, _ error) {
@@ -57,7 +60,7 @@ func (c Components) checkStale(ctx context.Context, group string, d failback.Dom
 		if p, err := c.Protections.Protection(name); err != nil {
 			return 0, err
 		} else if !p.Ended() {
-			return 0, fmt.Errorf("%w: this gateway still protects the VM as machine %s, so it is not overwritten", api.ErrConflict, name)
+			return 0, fmt.Errorf("%w as machine %s, so it is not overwritten", errStillProtected, name)
 		}
 	}
 	m, err := c.record(ctx, group)

@@ -115,7 +115,7 @@ const adoptionWait = time.Minute
 
 // awaitProtector returns the group once a gateway at the standby site has committed a round.
 func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.GroupStatus, error) {
-	for began := time.Now(); ; {
+	for began, readable := time.Now(), false; ; {
 		st, _, _ := n.Cluster.Latest()
 		g := cluster.GroupByID(st, o.Group)
 		node := g.GetMachine().GetLive().GetNode()
@@ -131,6 +131,11 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 			return nil, api.Advise(unprotected, "%s", api.Step("run a gateway on the machine's host, and put it into the node's site", "weir cluster site standby GATEWAY --node "+shell.Word(node)))
 		case time.Since(began) > adoptionWait:
 			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run at the gateway on its host", "weir protect vm DOMAIN --adopt"))
+		case !readable:
+			var err error
+			if readable, err = n.useFilledDisks(ctx, g.GetMachine().GetLive()); err != nil { // a running VM does not need it
+				n.Proc.Log.Warn("cannot give a domain the disks that its clone has filled", "machine", o.Name, "error", err)
+			}
 		}
 		if err := backoff.Sleep(ctx, statusPoll); err != nil {
 			return nil, err
@@ -231,7 +236,9 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 		return errMoved(o)
 	}
 	_, err = n.Cluster.ChangeMachine(ctx, id, func(m *rpc.MachineRecord) error {
-		switch i := slices.IndexFunc(m.Former, func(p *rpc.MachinePlace) bool { return p.GetTerm() == o.Place.Term && p.GetClone() == o.Place.Clone }); {
+		switch i := slices.IndexFunc(m.Former, func(p *rpc.MachinePlace) bool {
+			return p.GetTerm() == o.Place.Term && (p.GetClone() == "" || p.GetClone() == o.Place.Clone)
+		}); {
 		case m.Live != nil && m.Live.GetTerm() == o.Place.Term:
 		case m.Live != nil || i < 0:
 			return errMoved(o)

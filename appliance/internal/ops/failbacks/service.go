@@ -35,7 +35,11 @@ type Components struct {
 		MovesOf(gateway string) (plans []string)
 		CheckPlan(ctx context.Context, plan string) (api.PlanStatus, error)
 	}
+	Failovers interface {
+		Failovers(ctx context.Context) ([]api.Failover, error)
+	}
 	Clones interface {
+		Clones(ctx context.Context) ([]api.Clone, error)
 		AttachedTo(name string) string
 		DeleteClone(ctx context.Context, name string, force bool) error
 	}

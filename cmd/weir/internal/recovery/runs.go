@@ -185,6 +185,9 @@ func withPlanCutover(r *cli.Remote, c *cobra.Command) *cobra.Command {
 	addSelection(c, &in.Selection)
 	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "host", "machine"}, []string{"group"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
+			if err := checkSelectable(c, d, in.Selection); err != nil {
+				return err
+			}
 			return followRun(c, r, d, calls.CutoverPlan, in, func(run api.Run) string {
 				details := api.Step("for the checks and screenshots, run on node "+run.Node, "weir recovery report "+shell.Word(run.Plan))
 				repeat := "weir migrate cutover --plan " + shell.Word(run.Plan) + in.Flags()
