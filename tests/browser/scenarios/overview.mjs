@@ -17,7 +17,7 @@ await scenario(async () => {
 
   await step("the next step is a drill", page, async () => {
     await atNode("recovery", "set", facts.plan);
-    await sees(page, "#next", "Plan shop has never been tested");
+    await sees(page, "#health", /plan shop has not finished a drill.*Run a drill/s);
     await sees(page, "#fleet tbody tr", /gw\/db.*never/);
   });
 
@@ -25,7 +25,7 @@ await scenario(async () => {
     await atNode("drill", "shop");
     await sees(page, "#fleet tbody tr", /gw\/web.*passed/);
     await sees(page, "#fleet tbody tr", /gw\/wiki.*in no plan/);
-    await page.locator("#first-drill").waitFor({ state: "detached" });
+    await page.getByRole("link", { name: "Run a drill" }).waitFor({ state: "detached" });
     await accessible(page, "drilled");
   });
 });
