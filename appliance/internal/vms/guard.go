@@ -58,7 +58,7 @@ func (s *Service) keepGuards(ctx context.Context) map[string]vm.RunState {
 // keepGuard returns vm.InTransit if the state of the VM is not known.
 func (s *Service) keepGuard(ctx context.Context, machine string, g guard) (vm.RunState, error) {
 	d, err := vm.Look(ctx, g.VM)
-	if err != nil {
+	if err != nil || d.Ending { // a paused VM that is being powered off must not be reported as running
 		return vm.InTransit, err
 	}
 	seen, _, unknown := s.groups.Cluster.LatestOf(g.Group)

@@ -83,6 +83,7 @@ func runState(state libvirt.DomainState, reason int32) RunState {
 // Details describes a VM's state and storage.
 type Details struct {
 	State     RunState
+	Ending    bool // the state is Running, but the guest has stopped and its QEMU is exiting
 	Autostart bool
 	Disks     []Location
 }
@@ -129,6 +130,7 @@ func (v *libvirtVM) look(ctx context.Context, d *Details) error {
 			return err
 		}
 		d.State, d.Autostart = runState(libvirt.DomainState(state), reason), autostart != 0
+		d.Ending = libvirt.DomainState(state) == libvirt.DomainShutdown
 		for _, x := range domain.All("devices", "disk") {
 			if own := diskOf(x); x.Attr("device") == "disk" && !slices.Contains(v.config.Exclude, own.Name) {
 				d.Disks = append(d.Disks, Location{own.Name, own.Format, cmp.Or(own.Image, x.Find("source").Attr("name"))})
