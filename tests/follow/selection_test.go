@@ -37,7 +37,9 @@ func TestProtectSelectedVMs(t *testing.T) {
 	protect(api.VMProtect{UUIDs: db + "," + unknown}, "has no VM")
 	protect(api.VMProtect{UUIDs: db, All: true}, "would also protect spare")
 	protect(api.VMProtect{UUIDs: db}, "", "db")
-	s.weir(s.b.gateway, "snapshot", "create", "db@first")
+	s.await(s.b.gateway, "db has a recovery point", func(st api.Status) bool {
+		return slices.ContainsFunc(st.Protections(), func(p api.Protection) bool { return p.Point != nil })
+	})
 	s.weir(s.b.gateway, "protect", "stop", "db")
 	protect(api.VMProtect{UUIDs: db + "," + spare, All: true}, "", "db", "spare")
 }

@@ -139,5 +139,6 @@ await scenario(async () => {
     await press("Move machines");
     await sees(page, "#latest .cardhead", /Move.*powered on/s);
     await ask("check the move");
+    await firstPage("Machine db was moved to the standby site");
   });
 });
