@@ -75,7 +75,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		case g == nil:
 			f.problem("The cluster no longer has the group that was called %s. Remove it from the plan, or set the plan again.", m.Group)
 			continue
-		case isAway(g, s.node()): // currentProblems reports it
+		case s.needsNoCheck(g):
 			continue
 		case errs[i] != nil:
 			f.problem("The definition of %s cannot be read: %v.", m.Group, errs[i])
@@ -98,10 +98,17 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
 }
 
+// needsNoCheck reports whether a machine is away, which currentProblems reports, or a move has started it at this node. The points of
+// a moved machine name the bridges of this site, and its domain would count as a conflict.
+func (s *Service) needsNoCheck(g *rpc.GroupStatus) bool {
+	live := g.GetMachine().GetLive()
+	return isAway(g, s.node()) || live.GetDomain() != "" && live.GetNode() == s.node()
+}
+
 // toStart returns the plan with the machines that a failover would define now. Those that would stay off have api.StartNever.
 func (s *Service) toStart(p *planRecord, groups groupSet) api.RecoveryPlan {
 	out := p.Plan // the domain of a machine that has left is not an obstacle, but the machine itself
-	out.Machines = slices.DeleteFunc(p.members(), func(m api.PlanMachine) bool { return isAway(groups[p.GroupIDs[m.Group]], s.node()) })
+	out.Machines = slices.DeleteFunc(p.members(), func(m api.PlanMachine) bool { return s.needsNoCheck(groups[p.GroupIDs[m.Group]]) })
 	for i, m := range out.Machines {
 		if off, _ := groups.staysOff(m, groups[p.GroupIDs[m.Group]], time.Time{}, s.proc.Clock.Now()); off {
 			out.Machines[i].Start = api.StartNever
@@ -113,7 +120,7 @@ func (s *Service) toStart(p *planRecord, groups groupSet) api.RecoveryPlan {
 // tryFailovers makes dry runs of a plain failover, and of one to a chosen point, which needs a new disk for every volume.
 func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, groups groupSet) {
 	in := api.FailoverGroupsRequest{Groups: slices.Collect(maps.Values(p.GroupIDs)), Instant: true, DryRun: true, Points: map[string]string{}}
-	if in.Groups = slices.DeleteFunc(in.Groups, func(id string) bool { return isAway(groups[id], s.node()) }); len(in.Groups) == 0 {
+	if in.Groups = slices.DeleteFunc(in.Groups, func(id string) bool { return s.needsNoCheck(groups[id]) }); len(in.Groups) == 0 {
 		return
 	}
 	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); err != nil {
