@@ -13,7 +13,6 @@ type nextSteps struct {
 	Machine  bool   // no machine is protected, and there is no volume
 	Standby  string // a volume that could get the first standby disk
 	Plan     bool   // there is no recovery plan
-	Drill    string // a plan that has never had a drill
 	Receiver bool   // alerts are sent nowhere
 
 	AtProvider bool
@@ -41,13 +40,7 @@ func nextStepsOf(st api.Status, hasReceivers bool) (_ nextSteps, some bool) {
 			break
 		}
 	}
-	n.Plan = provider && len(st.Plans) == 0
-	if i := slices.IndexFunc(st.Plans, func(p api.PlanSummary) bool { return p.LastDrill == nil }); i >= 0 {
-		n.Drill = st.Plans[i].Name
-	}
-	if st.Situation != nil { // it leads through these steps
-		n.Plan, n.Drill = false, ""
-	}
+	n.Plan = provider && len(st.Plans) == 0 && st.Situation == nil // a situation leads to that step itself
 	n.Receiver = !hasReceivers
 	return n, n != nextSteps{AtProvider: provider}
 }

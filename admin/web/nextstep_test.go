@@ -24,7 +24,6 @@ func TestNextSteps(t *testing.T) {
 		"none is wanted":   {api.RoleGateway, func(st *api.Status) { pointsOnly(st); st.Groups[0].Standby.Mode = api.StandbyNone }, nextSteps{}},
 		"complete gateway": {api.RoleGateway, func(*api.Status) {}, nextSteps{}},
 		"no plan":          {api.RoleProvider, func(*api.Status) {}, nextSteps{Plan: true}},
-		"no drill":         {api.RoleProvider, func(st *api.Status) { st.Plans = []api.PlanSummary{{Name: "shop"}} }, nextSteps{Drill: "shop"}},
 		"complete node":    {api.RoleProvider, func(st *api.Status) { st.Plans = []api.PlanSummary{{LastDrill: &api.RunSummary{}}} }, nextSteps{}},
 	} {
 		st := manyGroups(1)
