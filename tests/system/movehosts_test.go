@@ -86,6 +86,32 @@ func TestMoveOfTwoHosts(t *testing.T) {
 	wiki.expectHome()
 }
 
+// TestFailoverAfterAPartialMove fails a whole plan over, which must not disturb the machine that has already been moved.
+//
+//weir:full-only
+func TestFailoverAfterAPartialMove(t *testing.T) {
+	s := startFailbackSites(t, testContext(t, 10*time.Minute), nil)
+	db := s.addVM("db", "raw", 4<<20, textBlocks("db"))
+	s.addVM("web", "raw", 4<<20, textBlocks("web"))
+	s.awaitProtected(s.home, "db", "web")
+	s.setPlan("[[gw1/db], [gw1/web]]")
+	s.weir(s.node, "migrate", "cutover", "--plan", "shop", "--machine", "db")
+	s.awaitProtected(s.standby, "db")
+	db.write(s.standby, db.model, 2<<20, textBlocks("after the move"))
+	process := s.standby.libvirt.Virsh(t, "domid", "gw1-db")
+
+	s.weir(s.node, "failover", "--plan", "shop", "--force")
+	s.expectRunning(s.standby, "gw1-db", "gw1-web")
+	if now := s.standby.libvirt.Virsh(t, "domid", "gw1-db"); now != process {
+		t.Errorf("the failover has restarted the moved machine: its domain had the ID %s, and has %s", process, now)
+	}
+	s.awaitProtected(s.standby, "db", "web")
+	s.failback(s.node, api.StageWaiting, "--plan", "shop")
+	s.failback(s.home.Daemon, api.StageDone, "--plan", "shop", "--yes")
+	s.expectRunning(s.home, "db", "web")
+	db.expectHome()
+}
+
 // TestFailbackOfAStoppedVMOnAClone returns a VM that a failover to an earlier point has defined, and has never started.
 //
 //weir:extra
