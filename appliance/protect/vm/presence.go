@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // sighting is the state in which a VM was last seen. It is empty when the protection begins.
@@ -64,17 +66,24 @@ func (s *Source) checkPresence(inv inventory) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("the VM does not run here and may be on another host, because %s; its images are not read, and the last recovery point is kept. %s", doubt, confirmAdvice)
+	return fmt.Errorf("the VM does not run here and may be on another host, because %s; its images are not read, and the last recovery point is kept. %s", doubt, s.confirmAdvice(inv))
 }
 
-const confirmAdvice = "If the images are current, start the VM here, or stop its protection and protect it again"
+func (s *Source) confirmAdvice(inv inventory) string {
+	advice := "If the images are current, stop its protection and protect it again, or start the VM here"
+	domain, err := virt.ParseXML(inv.XML)
+	if err != nil { // it is not a VM of libvirt
+		return advice
+	}
+	return advice + ": " + shell.Join("virsh", "-c", s.config.Libvirt, "start", domain.Find("name").Content())
+}
 
 // doubt returns the protect.Result.Doubt of a VM that is shut off.
-func (s state) doubt() string {
-	if s.Seen != seenVanished {
+func (s *Source) doubt(inv inventory) string {
+	if s.state.Seen != seenVanished {
 		return ""
 	}
-	return "libvirt was restarted, and no longer knows whether the VM was shut down or has migrated. " + confirmAdvice
+	return "libvirt was restarted, and no longer knows whether the VM was shut down or has migrated. " + s.confirmAdvice(inv)
 }
 
 // next returns the sighting that follows s when the VM is found on this host.

@@ -46,7 +46,7 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round) (protect.Res
 	if err := s.checkUnchanged(ctx); err != nil {
 		return protect.Result{}, err
 	}
-	result := protect.Result{Moment: moment, Application: inv.ShutDown, ShutOff: true, Doubt: s.state.doubt(), Skipped: r.MaySkip && !updated}
+	result := protect.Result{Moment: moment, Application: inv.ShutDown, ShutOff: true, Doubt: s.doubt(inv), Skipped: r.MaySkip && !updated}
 	if result.Skipped {
 		return result, nil
 	}

@@ -108,6 +108,11 @@ func TestLibvirtForgetsHowTheVMEnded(t *testing.T) {
 	t.Log("the VM may have run since")
 	r.Tool("qemu-io", "-f", "raw", "-c", "write 0 4k", r.Images[0])
 	r.fails("may be on another host")
+
+	t.Log("the printed command ends the doubt")
+	_, command, _ := strings.Cut(r.try().Error(), "start the VM here: ")
+	r.Tool("sh", "-c", command)
+	r.round("hda")
 }
 
 //weir:full-only
