@@ -8,6 +8,7 @@
 // The output must match the page, with these exceptions:
 //   - "…" stands for any text within a line, and alone on a line for any number of lines;
 //   - a number stands for any number, a size ("1.5 MiB") for any size, a duration ("1m5s", "70 s") for any duration;
+//   - "UTC" stands for any time zone;
 //   - the amount of white space and empty lines are ignored.
 //
 // A test that depends on a number must therefore check the returned output itself. With -v, each command is logged with

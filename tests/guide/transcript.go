@@ -53,6 +53,7 @@ func levelled(text string) (lines []string) {
 
 // matches reports whether the printed output matches the output shown on a page.
 func matches(shown, printed string) bool {
+	shown = strings.ReplaceAll(shown, " UTC", " …")
 	var pattern strings.Builder
 	for _, line := range levelled(shown) {
 		if line == "…\n" {
