@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
@@ -335,6 +336,11 @@ func (p *pass) visitForeign(ctx context.Context, g *rpc.GroupStatus, here localV
 		left := own.GetState() == rpc.SightingLeft
 		if !left && m.GetHome().GetGateway() != holder { // a failback is about to start the VM
 			return p.unchanged(g)
+		}
+		if open := p.entryOf(g).Current().Group; open != nil {
+			if _, returning := open.Gate.InProgress(gate.MachineFailback); returning { // only the failback knows that nothing needs to be kept
+				return p.unchanged(g)
+			}
 		}
 		if err := p.drop(ctx, machine, !left && p.hasUnsent(machine)); err != nil {
 			p.proc.Log.Warn("cannot delete the copy of a machine that has moved; retrying", "machine", machine, "reason", err)
