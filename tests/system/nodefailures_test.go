@@ -235,11 +235,17 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	if _, err := harness.Run(m.ctx, weirBinary, "provider", "recover", "--force", "--data", m.data["p1"]); err == nil {
 		m.t.Fatal("a cluster with a bucket was recovered without its settings")
 	}
-	out := run(m.t, m.ctx, weirBinary, "provider", "recover", "--force", "--accept-loss", "--data", m.data["p1"], "--config", settings)
+	// Nothing is lost if the node has not deleted its own copy of the uploaded blocks yet.
+	command := []string{weirBinary, "provider", "recover", "--force", "--data", m.data["p1"], "--config", settings}
+	out, refusal := harness.Run(m.ctx, command...)
+	if refusal != nil {
+		out = run(m.t, m.ctx, append(command, "--accept-loss")...)
+	} else if strings.Contains(out, "dropped: ") {
+		m.t.Fatal("the points of the lost bucket were dropped without --accept-loss")
+	}
 	m.must(os.RemoveAll(filepath.Join(m.data["p1"], "provider", "cache")))
 	m.boot("p1", "provider", "--listen", m.listen["p1"], "--config", settings)
 	m.Aside("gw$ weir wait web && weir verify web", 0, "…")
-	// The node may not have deleted its own copy of the uploaded blocks yet.
 	reported := strings.Contains(out, "lost: volume web") || strings.Contains(out, "dropped: ")
 	if m.t.Log(out); !reported && !bytes.Equal(readExport(m.t, m.daemons["gw"], "web@before-upgrade"), m.kept) {
 		m.t.Error("the point before-upgrade has other content, and the recovery has reported no loss")
