@@ -332,12 +332,12 @@ func (p *pass) visitForeign(ctx context.Context, g *rpc.GroupStatus, here localV
 	if here.State == vm.InTransit {
 		return p.unchanged(g)
 	}
-	if p.entryOf(g) != nil && p.protectors[machine] != nil && !here.State.Active() {
+	if entry := p.entryOf(g); entry != nil && p.protectors[machine] != nil && !here.State.Active() {
 		left := own.GetState() == rpc.SightingLeft
 		if !left && m.GetHome().GetGateway() != holder { // a failback is about to start the VM
 			return p.unchanged(g)
 		}
-		if open := p.entryOf(g).Current().Group; open != nil {
+		if open := entry.Current().Group; open != nil {
 			if _, returning := open.Gate.InProgress(gate.MachineFailback); returning { // only the failback knows that nothing needs to be kept
 				return p.unchanged(g)
 			}
