@@ -138,6 +138,7 @@ func (e *estate) requests() map[string]any {
 		"Provider/Leaves":        &rpc.LeavesRequest{Point: point, Volume: volume},
 		"Provider/WaitPoint":     &rpc.WaitPointRequest{Point: point},
 		"Provider/ExplainPoint":  &rpc.ExplainPointRequest{Point: point},
+		"Blocks/SumBlocks":       &rpc.SumBlocksRequest{Point: point, Span: 1},
 		"Blocks/CompareBlocks":   &rpc.CompareBlocksRequest{Point: point},
 		"Blocks/ReadBlocks":      &rpc.ReadBlocksRequest{Point: point},
 		"Blocks/ChangedBlocks":   &rpc.ChangedBlocksRequest{Point: point},
@@ -205,7 +206,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	e := newEstate(t)
 	node := e.clientAs(e.nodes["n1"].opt.TLS)
 	silent := strings.Fields(`HavePacks Commit PutPack Find PutBorrowed FetchPack Points ReadPoint SignBlocks PointExtents Leaves WaitPoint ExplainPoint Rule Machine Pins
-		CompareBlocks ReadBlocks ChangedBlocks Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans ExchangeFailbacks`)
+		SumBlocks CompareBlocks ReadBlocks ChangedBlocks Together VerifyDisk Disks FindClone Status Lead Placement Scrubbed Tokens Keys Has Report Here Share Enroll Sign ChangePlans ExchangeFailbacks`)
 	for _, method := range served(t, e.nodes["n1"]) {
 		if slices.Contains(silent, path.Base(method)) || rights.Methods[method].Audit == rights.WhenChanged {
 			continue

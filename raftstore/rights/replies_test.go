@@ -81,7 +81,7 @@ func TestRepliesHideOtherGatewaysGroups(t *testing.T) {
 
 // needsObject lists the calls whose empty request passes the check of rights, and is refused by the handler.
 var needsObject = map[string]bool{"Provider/ReadPoint": true, "Provider/PointExtents": true, "Provider/Leaves": true, "Provider/WaitPoint": true,
-	"Blocks/CompareBlocks": true, "Blocks/ReadBlocks": true, "Blocks/ChangedBlocks": true,
+	"Blocks/SumBlocks": true, "Blocks/CompareBlocks": true, "Blocks/ReadBlocks": true, "Blocks/ChangedBlocks": true,
 	"Provider/ExplainPoint": true, "Provider/NamePoint": true, "Points/Together": true, "Points/AddPin": true, "Signatures/SignBlocks": true}
 
 func allowed(s *meta.State, method string, caller meta.Subject, request protoreflect.Message) bool {

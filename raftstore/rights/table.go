@@ -86,6 +86,7 @@ var Methods = map[string]Method{
 	"Provider/Leaves":       {everybody, hasOwned(thePoint), Never},
 	"Provider/WaitPoint":    {everybody, hasOwned(thePoint), Never},
 	"Provider/ExplainPoint": {everybody, hasOwned(bothPoints), Never},
+	"Blocks/SumBlocks":      {everybody, hasOwned(thePoint), Never},
 	"Blocks/CompareBlocks":  {everybody, hasOwned(thePoint), Never},
 	"Blocks/ReadBlocks":     {everybody, hasOwned(thePoint), Never},
 	"Blocks/ChangedBlocks":  {everybody, hasOwned(thePoint), Never},

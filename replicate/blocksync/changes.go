@@ -2,6 +2,7 @@ package blocksync
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
@@ -20,11 +21,20 @@ type Changes struct {
 	blocks roaring64.Bitmap
 }
 
-// ChangesSince returns the blocks that have changed since an older point.
+// ChangesSince returns the blocks of s that differ at another point of its group, which may be older or newer. The provider lists them
+// from its index.
 func (s *Source) ChangesSince(ctx context.Context, since *rpc.Point) (*Changes, error) {
+	c, err := s.changesBetween(ctx, since, s.point)
+	if errors.Is(err, rpc.ErrBadRequest) { // only the provider knows the order of two points
+		return s.changesBetween(ctx, s.point, since)
+	}
+	return c, err
+}
+
+func (s *Source) changesBetween(ctx context.Context, older, newer *rpc.Point) (*Changes, error) {
 	c := new(Changes)
 	for off := int64(0); off < s.size; {
-		request := &rpc.ChangedBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Since: since, Offset: off}
+		request := &rpc.ChangedBlocksRequest{Point: newer, Volume: s.volume.UUID[:], Since: older, Offset: off}
 		reply, err := call(ctx, s, request, rpc.BlocksClient.ChangedBlocks, Server.ChangedBlocks)
 		if err != nil {
 			return nil, err

@@ -1,23 +1,18 @@
 package blocksync
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
-	"sync"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
-	"github.com/weirstor/weir/target/ranges"
 )
 
 // SparseReader is a disk that is compared with a Source. It must be readable up to the size of the volume.
@@ -92,8 +87,8 @@ func (s *Source) Compare(ctx context.Context, disk SparseReader, progress func(d
 	return s.difference(ctx, disk, nil, progress)
 }
 
-// CompareSince is like Compare for a disk that holds the volume at the older point since, where its state hash was state. It reads only
-// the blocks that have changed since then.
+// CompareSince is like Compare for a disk that holds the volume at the other point since, where its state hash was state. It reads only
+// the blocks that differ between the points.
 func (s *Source) CompareSince(ctx context.Context, disk SparseReader, since *rpc.Point, state leaf.State) (*Difference, error) {
 	changes, err := s.ChangesSince(ctx, since)
 	if err != nil {
@@ -120,7 +115,8 @@ func (s *Source) destination(disk SparseReader) Destination {
 	return Destination{Size: s.size, DataFrom: disk.DataFrom, Read: disk.ReadAt}
 }
 
-func sequence(first, end int64) (blocks []int64) {
+func sequence(first, end int64) []int64 {
+	blocks := make([]int64, 0, max(0, end-first))
 	for b := first; b < end; b++ {
 		blocks = append(blocks, b)
 	}
@@ -129,76 +125,37 @@ func sequence(first, end int64) (blocks []int64) {
 
 // compare compares the changes, or everything if changes is nil. It calls visit with the result of each step, one call at a time.
 func (s *Source) compare(ctx context.Context, dst Destination, changes *Changes, visit func(*Difference)) error {
-	var mu sync.Mutex
-	report := func(d *Difference) {
-		mu.Lock()
-		defer mu.Unlock()
-		visit(d)
-	}
-	workers, working := errgroup.WithContext(ctx)
-	workers.SetLimit(batchesInFlight)
-	all := s.outsideHoles(working, dst, func(n int64) { report(&Difference{equal: n}) })
+	c := Comparison{Local: Local{Size: dst.Size, DataFrom: dst.DataFrom, Reads: dst.Leaves == nil}, hash: dst.hash}
 	if changes != nil {
-		all = batches(&changes.blocks, compareBlocks)
-		report(&Difference{state: changes.State})
+		c.Only = &changes.blocks
+		visit(&Difference{state: changes.State})
 	}
-	for blocks := range all {
-		if working.Err() != nil {
-			break
-		}
-		workers.Go(func() error {
-			d, err := s.compareBatch(working, dst, blocks, changes != nil)
-			if err == nil {
-				report(d)
-			}
-			return err
-		})
-	}
-	return cmp.Or(workers.Wait(), ctx.Err())
+	return s.Scan(ctx, c, func(b *Batch) error {
+		visit(s.stepOf(b, dst.Size, changes != nil))
+		return nil
+	})
 }
 
-// outsideHoles yields the blocks of dst in batches, except for long holes that both sides have, whose bytes it passes to skipped.
-func (s *Source) outsideHoles(ctx context.Context, dst Destination, skipped func(n int64)) iter.Seq[[]int64] {
-	return func(yield func([]int64) bool) {
-		for first, end := int64(0), blockdiff.Blocks(dst.Size); first < end; first += compareBlocks {
-			off, hole := first*leaf.BlockSize, int64(0)
-			if data := dst.DataFrom(off, min(dst.Size, off+extentBytesMax)); data-off >= compareBlocks*leaf.BlockSize {
-				hole = (s.DataFrom(ctx, off, data) - off) / leaf.BlockSize
-			}
-			skipped(hole * leaf.BlockSize)
-			if first += hole; !yield(sequence(first, min(first+compareBlocks, end))) {
-				return
-			}
-		}
+// stepOf returns the differences in a batch of a disk that has size bytes. The state hash of the result is the share of the equal
+// blocks. If counted is set, the caller already has the share of all blocks, and the result only removes that of the differing ones.
+func (s *Source) stepOf(b *Batch, size int64, counted bool) *Difference {
+	d := &Difference{Compared: int64(len(b.Blocks)) * leaf.BlockSize, size: size, equal: b.Bytes - sizeOf(b.Data, size) - sizeOf(b.Zero, size)}
+	for _, block := range b.Data {
+		d.data.Add(uint64(block))
 	}
-}
-
-// compareBatch compares some blocks. The state hash of the result is the share of the equal blocks. If counted is set, the caller
-// already has the share of all blocks, and the result only removes that of the differing ones.
-func (s *Source) compareBatch(ctx context.Context, dst Destination, blocks []int64, counted bool) (*Difference, error) {
-	have, err := dst.hash(ctx, blocks)
-	if err != nil {
-		return nil, err
+	for _, block := range b.Zero {
+		d.zero.Add(uint64(block))
 	}
-	inside, _ := slices.BinarySearch(blocks, blockdiff.Blocks(s.size))
-	data, zero, err := s.differing(ctx, blocks[:inside], have[:inside])
-	d := &Difference{Compared: int64(len(blocks)) * leaf.BlockSize, size: dst.Size}
-	for i, b := range blocks {
+	for i, block := range b.Blocks {
 		if !counted {
-			d.Found = d.Found.Replace(s.volume, uint64(b), 0, have[i])
+			d.Found = d.Found.Replace(s.volume, uint64(block), 0, b.Have[i])
 		}
-		if _, found := slices.BinarySearch(data, b); found {
-			d.data.Add(uint64(b))
-		} else if _, found := slices.BinarySearch(zero, b); found || i >= inside && have[i] != 0 {
-			d.zero.Add(uint64(b))
-		} else {
-			d.equal += sizeOf(blocks[i:i+1], dst.Size)
-			continue
+		if b.Differs(block) {
+			d.state = d.state.Replace(s.volume, uint64(block), b.Have[i], 0)
 		}
-		d.state = d.state.Replace(s.volume, uint64(b), have[i], 0)
 	}
 	d.state = d.state.Plus(d.Found)
-	return d, err
+	return d
 }
 
 // hash returns the leaves of some blocks.
@@ -228,85 +185,4 @@ func appendLeaves(leaves []leaf.Leaf, data []byte) []leaf.Leaf {
 		leaves = append(leaves, leaf.Of(block))
 	}
 	return leaves
-}
-
-// differing returns those of the blocks whose leaves at the point are not have, divided by their content at the point.
-func (s *Source) differing(ctx context.Context, blocks []int64, have []leaf.Leaf) (data, zero []int64, err error) {
-	spans, err := s.spans(ctx, blocks, nil)
-	if err != nil {
-		return nil, nil, err
-	}
-	var suspects []int64
-	var leaves []leaf.Leaf
-	for i, x := range spans {
-		if sumOf(spanAt(have, i), 0) != x.sum {
-			suspects, leaves = append(suspects, spanAt(blocks, i)...), append(leaves, spanAt(have, i)...)
-		}
-	}
-	spans, err = s.spans(ctx, suspects, leaves)
-	for i, x := range spans {
-		if sumOf(spanAt(leaves, i), x.differs) != x.sum { // two short hashes are equal by chance
-			if x, err = s.exactSpan(ctx, spanAt(suspects, i), spanAt(leaves, i)); err != nil {
-				break
-			}
-		}
-		for k, b := range spanAt(suspects, i) {
-			if x.zero>>k&1 != 0 {
-				zero = append(zero, b)
-			} else if x.differs>>k&1 != 0 {
-				data = append(data, b)
-			}
-		}
-	}
-	return data, zero, err
-}
-
-func spanAt[T int64 | leaf.Leaf](list []T, i int) []T {
-	return list[i*spanBlocks : min((i+1)*spanBlocks, len(list))]
-}
-
-// spans has the provider compare some blocks with the short hashes of have, which may be nil.
-func (s *Source) spans(ctx context.Context, blocks []int64, have []leaf.Leaf) (spans []span, err error) {
-	if len(blocks) == 0 {
-		return nil, nil
-	}
-	request := &rpc.CompareBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks))}
-	if have != nil {
-		var hashes []byte
-		for _, l := range have {
-			hashes = binary.LittleEndian.AppendUint16(hashes, shortHash(l))
-		}
-		request.Hashes = compress(hashes)
-	}
-	reply, err := call(ctx, s, request, rpc.BlocksClient.CompareBlocks, Server.CompareBlocks)
-	if err != nil {
-		return nil, err
-	}
-	b, err := expand(reply.GetSpans(), (len(blocks)+spanBlocks-1)/spanBlocks*spanBytes)
-	for x := range slices.Chunk(b, spanBytes) {
-		spans = append(spans, span{binary.LittleEndian.Uint64(x), binary.LittleEndian.Uint64(x[8:]), binary.LittleEndian.Uint64(x[16:])})
-	}
-	return spans, err
-}
-
-// exactSpan compares the whole leaves of one span.
-func (s *Source) exactSpan(ctx context.Context, blocks []int64, have []leaf.Leaf) (x span, err error) {
-	want, err := s.leaves(ctx, runsOf(blocks))
-	for i, l := range want {
-		if l != have[i] {
-			x.mark(i, l)
-		}
-	}
-	return x, err
-}
-
-// Leaves returns the source of the volume's leaves. Blocks beyond its end are zero.
-func (s *Source) Leaves() blockdiff.Source {
-	return blockdiff.Padded(func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-		return s.leaves(ctx, ranges.Set{{Off: first, Len: count}})
-	}, s.size)
-}
-
-func (s *Source) leaves(ctx context.Context, runs ranges.Set) ([]leaf.Leaf, error) {
-	return s.localServer().leaves(ctx, s.point, s.volume.UUID[:], runs)
 }

@@ -51,17 +51,6 @@ func gather(ctx context.Context, runs ranges.Set, unit int64, read func(context.
 	return all, workers.Wait()
 }
 
-func (s Server) leaves(ctx context.Context, point *rpc.Point, volume []byte, runs ranges.Set) ([]leaf.Leaf, error) {
-	b, err := gather(ctx, runs, 8, func(ctx context.Context, run target.Range, part []byte) error {
-		reply, err := s.Points.Leaves(ctx, &rpc.LeavesRequest{Point: point, Volume: volume, First: uint64(run.Off), Count: uint32(run.Len)})
-		if err == nil && copy(part, reply.GetLeaves()) != len(part) {
-			err = fmt.Errorf("received %d bytes for %d leaves", len(reply.GetLeaves()), run.Len)
-		}
-		return err
-	})
-	return blockdiff.Decode(b), err
-}
-
 // CompareBlocks implements rpc.BlocksServer.
 func (s Server) CompareBlocks(ctx context.Context, r *rpc.CompareBlocksRequest) (*rpc.CompareBlocksReply, error) {
 	runs, err := decodeRuns(r.GetBlocks(), compareBlocks)
@@ -72,7 +61,7 @@ func (s Server) CompareBlocks(ctx context.Context, r *rpc.CompareBlocksRequest) 
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.leaves(ctx, r.GetPoint(), r.GetVolume(), runs)
+	all, err := leafReader{s.Points, r.GetPoint(), r.GetVolume(), Stored}.read(ctx, runs)
 	if err != nil {
 		return nil, err
 	}

@@ -49,14 +49,22 @@ func NewSource(conn grpc.ClientConnInterface, point *rpc.Point, v *rpc.VolumeSta
 	if err != nil || len(v.GetStateHash()) != 16 {
 		return nil, fmt.Errorf("the provider describes volume %s without a valid ID and state hash", v.GetName())
 	}
-	return &Source{conn: timeoutConn{conn}, point: point, volume: ident.VolumeID{UUID: id}, size: v.GetSize(),
+	return &Source{conn: timeoutConn{conn, callTimeout}, point: point, volume: ident.VolumeID{UUID: id}, size: v.GetSize(),
 		state: leaf.StateOf([16]byte(v.GetStateHash())), near: near}, nil
 }
 
-type timeoutConn struct{ grpc.ClientConnInterface }
+// WithTimeout returns a source for the same volume, each of whose calls fails after limit.
+func (s *Source) WithTimeout(limit time.Duration) *Source {
+	return &Source{conn: timeoutConn{s.conn, limit}, point: s.point, volume: s.volume, size: s.size, state: s.state, near: s.near}
+}
+
+type timeoutConn struct {
+	grpc.ClientConnInterface
+	limit time.Duration
+}
 
 func (c timeoutConn) Invoke(ctx context.Context, method string, request, reply any, opts ...grpc.CallOption) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.limit)
 	defer cancel()
 	return c.ClientConnInterface.Invoke(ctx, method, request, reply, opts...)
 }
@@ -70,7 +78,7 @@ func (s *Source) Received() int64 { return s.received.Load() }
 // Totals returns the uncompressed size of the blocks that came from the provider so far, and of those that came from near.
 func (s *Source) Totals() (fetched, near int64) { return s.fetched.Load(), s.reused.Load() }
 
-// call makes a call of the service Blocks. For a node before release 0.4.0, the service runs on this side of the link.
+// call makes a call of the service Blocks. For a node that lacks the call, it runs on this side of the link.
 func call[Request, Reply any](ctx context.Context, s *Source, r Request, there func(rpc.BlocksClient, context.Context, Request, ...grpc.CallOption) (Reply, error),
 	here func(Server, context.Context, Request) (Reply, error),
 ) (Reply, error) {

@@ -17,6 +17,7 @@ const (
 	spanBlocks    = 64
 	spanBytes     = 24      // of a span in a reply
 	compareBlocks = 1 << 14 // in one request
+	sumBlocks     = 1 << 18 // in one request for the sums of stored leaves
 	readBlocks    = 1 << 10 // in one request
 	blocksMax     = 1 << 50 // in a volume
 
@@ -26,7 +27,11 @@ const (
 // runsOf returns ascending block numbers as runs of blocks.
 func runsOf(blocks []int64) (runs ranges.Set) {
 	for _, b := range blocks {
-		runs.Add(b, 1)
+		if last := len(runs) - 1; last >= 0 && runs[last].End() == b {
+			runs[last].Len++
+		} else {
+			runs.Add(b, 1)
+		}
 	}
 	return runs
 }
@@ -68,6 +73,18 @@ func (x *span) mark(i int, l leaf.Leaf) {
 	}
 }
 
+// marked returns those of the span's blocks that differ, divided by their content at the point.
+func (x span) marked(blocks []int64) (data, zero []int64) {
+	for i, b := range blocks {
+		if x.zero>>i&1 != 0 {
+			zero = append(zero, b)
+		} else if x.differs>>i&1 != 0 {
+			data = append(data, b)
+		}
+	}
+	return data, zero
+}
+
 // shortHash is 0 only for a block of zeroes.
 func shortHash(l leaf.Leaf) uint16 {
 	if l == 0 {
@@ -78,7 +95,7 @@ func shortHash(l leaf.Leaf) uint16 {
 
 // sumOf hashes the leaves of a span, except for those in the mask skip.
 func sumOf(leaves []leaf.Leaf, skip uint64) uint64 {
-	b := make([]byte, 0, 8*spanBlocks)
+	b := make([]byte, 0, 8*len(leaves))
 	for i, l := range leaves {
 		if skip>>i&1 == 0 {
 			b = binary.LittleEndian.AppendUint64(b, uint64(l))

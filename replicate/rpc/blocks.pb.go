@@ -23,6 +23,126 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type SumBlocksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
+	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	Blocks        []byte                 `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	Span          uint32                 `protobuf:"varint,4,opt,name=span,proto3" json:"span,omitempty"` // listed blocks in each sum; 1 returns the leaves themselves
+	Mode          uint32                 `protobuf:"varint,5,opt,name=mode,proto3" json:"mode,omitempty"` // a blocksync.Mode
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SumBlocksRequest) Reset() {
+	*x = SumBlocksRequest{}
+	mi := &file_blocks_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SumBlocksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SumBlocksRequest) ProtoMessage() {}
+
+func (x *SumBlocksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_blocks_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SumBlocksRequest.ProtoReflect.Descriptor instead.
+func (*SumBlocksRequest) Descriptor() ([]byte, []int) {
+	return file_blocks_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SumBlocksRequest) GetPoint() *Point {
+	if x != nil {
+		return x.Point
+	}
+	return nil
+}
+
+func (x *SumBlocksRequest) GetVolume() []byte {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+func (x *SumBlocksRequest) GetBlocks() []byte {
+	if x != nil {
+		return x.Blocks
+	}
+	return nil
+}
+
+func (x *SumBlocksRequest) GetSpan() uint32 {
+	if x != nil {
+		return x.Span
+	}
+	return 0
+}
+
+func (x *SumBlocksRequest) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+type SumBlocksReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sums          []byte                 `protobuf:"bytes,1,opt,name=sums,proto3" json:"sums,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SumBlocksReply) Reset() {
+	*x = SumBlocksReply{}
+	mi := &file_blocks_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SumBlocksReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SumBlocksReply) ProtoMessage() {}
+
+func (x *SumBlocksReply) ProtoReflect() protoreflect.Message {
+	mi := &file_blocks_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SumBlocksReply.ProtoReflect.Descriptor instead.
+func (*SumBlocksReply) Descriptor() ([]byte, []int) {
+	return file_blocks_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SumBlocksReply) GetSums() []byte {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
 type CompareBlocksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
@@ -35,7 +155,7 @@ type CompareBlocksRequest struct {
 
 func (x *CompareBlocksRequest) Reset() {
 	*x = CompareBlocksRequest{}
-	mi := &file_blocks_proto_msgTypes[0]
+	mi := &file_blocks_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -47,7 +167,7 @@ func (x *CompareBlocksRequest) String() string {
 func (*CompareBlocksRequest) ProtoMessage() {}
 
 func (x *CompareBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_blocks_proto_msgTypes[0]
+	mi := &file_blocks_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -60,7 +180,7 @@ func (x *CompareBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareBlocksRequest.ProtoReflect.Descriptor instead.
 func (*CompareBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_blocks_proto_rawDescGZIP(), []int{0}
+	return file_blocks_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CompareBlocksRequest) GetPoint() *Point {
@@ -100,7 +220,7 @@ type CompareBlocksReply struct {
 
 func (x *CompareBlocksReply) Reset() {
 	*x = CompareBlocksReply{}
-	mi := &file_blocks_proto_msgTypes[1]
+	mi := &file_blocks_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -112,7 +232,7 @@ func (x *CompareBlocksReply) String() string {
 func (*CompareBlocksReply) ProtoMessage() {}
 
 func (x *CompareBlocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_blocks_proto_msgTypes[1]
+	mi := &file_blocks_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -125,7 +245,7 @@ func (x *CompareBlocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareBlocksReply.ProtoReflect.Descriptor instead.
 func (*CompareBlocksReply) Descriptor() ([]byte, []int) {
-	return file_blocks_proto_rawDescGZIP(), []int{1}
+	return file_blocks_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CompareBlocksReply) GetSpans() []byte {
@@ -147,7 +267,7 @@ type ReadBlocksRequest struct {
 
 func (x *ReadBlocksRequest) Reset() {
 	*x = ReadBlocksRequest{}
-	mi := &file_blocks_proto_msgTypes[2]
+	mi := &file_blocks_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -159,7 +279,7 @@ func (x *ReadBlocksRequest) String() string {
 func (*ReadBlocksRequest) ProtoMessage() {}
 
 func (x *ReadBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_blocks_proto_msgTypes[2]
+	mi := &file_blocks_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -172,7 +292,7 @@ func (x *ReadBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadBlocksRequest.ProtoReflect.Descriptor instead.
 func (*ReadBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_blocks_proto_rawDescGZIP(), []int{2}
+	return file_blocks_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReadBlocksRequest) GetPoint() *Point {
@@ -212,7 +332,7 @@ type ReadBlocksReply struct {
 
 func (x *ReadBlocksReply) Reset() {
 	*x = ReadBlocksReply{}
-	mi := &file_blocks_proto_msgTypes[3]
+	mi := &file_blocks_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -224,7 +344,7 @@ func (x *ReadBlocksReply) String() string {
 func (*ReadBlocksReply) ProtoMessage() {}
 
 func (x *ReadBlocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_blocks_proto_msgTypes[3]
+	mi := &file_blocks_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -237,7 +357,7 @@ func (x *ReadBlocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadBlocksReply.ProtoReflect.Descriptor instead.
 func (*ReadBlocksReply) Descriptor() ([]byte, []int) {
-	return file_blocks_proto_rawDescGZIP(), []int{3}
+	return file_blocks_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReadBlocksReply) GetData() []byte {
@@ -259,7 +379,7 @@ type ChangedBlocksRequest struct {
 
 func (x *ChangedBlocksRequest) Reset() {
 	*x = ChangedBlocksRequest{}
-	mi := &file_blocks_proto_msgTypes[4]
+	mi := &file_blocks_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -271,7 +391,7 @@ func (x *ChangedBlocksRequest) String() string {
 func (*ChangedBlocksRequest) ProtoMessage() {}
 
 func (x *ChangedBlocksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_blocks_proto_msgTypes[4]
+	mi := &file_blocks_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -284,7 +404,7 @@ func (x *ChangedBlocksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangedBlocksRequest.ProtoReflect.Descriptor instead.
 func (*ChangedBlocksRequest) Descriptor() ([]byte, []int) {
-	return file_blocks_proto_rawDescGZIP(), []int{4}
+	return file_blocks_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ChangedBlocksRequest) GetPoint() *Point {
@@ -325,7 +445,7 @@ type ChangedBlocksReply struct {
 
 func (x *ChangedBlocksReply) Reset() {
 	*x = ChangedBlocksReply{}
-	mi := &file_blocks_proto_msgTypes[5]
+	mi := &file_blocks_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -337,7 +457,7 @@ func (x *ChangedBlocksReply) String() string {
 func (*ChangedBlocksReply) ProtoMessage() {}
 
 func (x *ChangedBlocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_blocks_proto_msgTypes[5]
+	mi := &file_blocks_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -350,7 +470,7 @@ func (x *ChangedBlocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangedBlocksReply.ProtoReflect.Descriptor instead.
 func (*ChangedBlocksReply) Descriptor() ([]byte, []int) {
-	return file_blocks_proto_rawDescGZIP(), []int{5}
+	return file_blocks_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ChangedBlocksReply) GetBlocks() []byte {
@@ -371,7 +491,15 @@ var File_blocks_proto protoreflect.FileDescriptor
 
 const file_blocks_proto_rawDesc = "" +
 	"\n" +
-	"\fblocks.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\x84\x01\n" +
+	"\fblocks.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\x90\x01\n" +
+	"\x10SumBlocksRequest\x12$\n" +
+	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x16\n" +
+	"\x06blocks\x18\x03 \x01(\fR\x06blocks\x12\x12\n" +
+	"\x04span\x18\x04 \x01(\rR\x04span\x12\x12\n" +
+	"\x04mode\x18\x05 \x01(\rR\x04mode\"$\n" +
+	"\x0eSumBlocksReply\x12\x12\n" +
+	"\x04sums\x18\x01 \x01(\fR\x04sums\"\x84\x01\n" +
 	"\x14CompareBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x16\n" +
@@ -393,8 +521,9 @@ const file_blocks_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x03R\x06offset\"@\n" +
 	"\x12ChangedBlocksReply\x12\x16\n" +
 	"\x06blocks\x18\x01 \x01(\fR\x06blocks\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x03R\x04next2\xe6\x01\n" +
-	"\x06Blocks\x12K\n" +
+	"\x04next\x18\x02 \x01(\x03R\x04next2\xa7\x02\n" +
+	"\x06Blocks\x12?\n" +
+	"\tSumBlocks\x12\x19.weir.v1.SumBlocksRequest\x1a\x17.weir.v1.SumBlocksReply\x12K\n" +
 	"\rCompareBlocks\x12\x1d.weir.v1.CompareBlocksRequest\x1a\x1b.weir.v1.CompareBlocksReply\x12B\n" +
 	"\n" +
 	"ReadBlocks\x12\x1a.weir.v1.ReadBlocksRequest\x1a\x18.weir.v1.ReadBlocksReply\x12K\n" +
@@ -412,32 +541,37 @@ func file_blocks_proto_rawDescGZIP() []byte {
 	return file_blocks_proto_rawDescData
 }
 
-var file_blocks_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_blocks_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_blocks_proto_goTypes = []any{
-	(*CompareBlocksRequest)(nil), // 0: weir.v1.CompareBlocksRequest
-	(*CompareBlocksReply)(nil),   // 1: weir.v1.CompareBlocksReply
-	(*ReadBlocksRequest)(nil),    // 2: weir.v1.ReadBlocksRequest
-	(*ReadBlocksReply)(nil),      // 3: weir.v1.ReadBlocksReply
-	(*ChangedBlocksRequest)(nil), // 4: weir.v1.ChangedBlocksRequest
-	(*ChangedBlocksReply)(nil),   // 5: weir.v1.ChangedBlocksReply
-	(*Point)(nil),                // 6: weir.v1.Point
+	(*SumBlocksRequest)(nil),     // 0: weir.v1.SumBlocksRequest
+	(*SumBlocksReply)(nil),       // 1: weir.v1.SumBlocksReply
+	(*CompareBlocksRequest)(nil), // 2: weir.v1.CompareBlocksRequest
+	(*CompareBlocksReply)(nil),   // 3: weir.v1.CompareBlocksReply
+	(*ReadBlocksRequest)(nil),    // 4: weir.v1.ReadBlocksRequest
+	(*ReadBlocksReply)(nil),      // 5: weir.v1.ReadBlocksReply
+	(*ChangedBlocksRequest)(nil), // 6: weir.v1.ChangedBlocksRequest
+	(*ChangedBlocksReply)(nil),   // 7: weir.v1.ChangedBlocksReply
+	(*Point)(nil),                // 8: weir.v1.Point
 }
 var file_blocks_proto_depIdxs = []int32{
-	6, // 0: weir.v1.CompareBlocksRequest.point:type_name -> weir.v1.Point
-	6, // 1: weir.v1.ReadBlocksRequest.point:type_name -> weir.v1.Point
-	6, // 2: weir.v1.ChangedBlocksRequest.point:type_name -> weir.v1.Point
-	6, // 3: weir.v1.ChangedBlocksRequest.since:type_name -> weir.v1.Point
-	0, // 4: weir.v1.Blocks.CompareBlocks:input_type -> weir.v1.CompareBlocksRequest
-	2, // 5: weir.v1.Blocks.ReadBlocks:input_type -> weir.v1.ReadBlocksRequest
-	4, // 6: weir.v1.Blocks.ChangedBlocks:input_type -> weir.v1.ChangedBlocksRequest
-	1, // 7: weir.v1.Blocks.CompareBlocks:output_type -> weir.v1.CompareBlocksReply
-	3, // 8: weir.v1.Blocks.ReadBlocks:output_type -> weir.v1.ReadBlocksReply
-	5, // 9: weir.v1.Blocks.ChangedBlocks:output_type -> weir.v1.ChangedBlocksReply
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8, // 0: weir.v1.SumBlocksRequest.point:type_name -> weir.v1.Point
+	8, // 1: weir.v1.CompareBlocksRequest.point:type_name -> weir.v1.Point
+	8, // 2: weir.v1.ReadBlocksRequest.point:type_name -> weir.v1.Point
+	8, // 3: weir.v1.ChangedBlocksRequest.point:type_name -> weir.v1.Point
+	8, // 4: weir.v1.ChangedBlocksRequest.since:type_name -> weir.v1.Point
+	0, // 5: weir.v1.Blocks.SumBlocks:input_type -> weir.v1.SumBlocksRequest
+	2, // 6: weir.v1.Blocks.CompareBlocks:input_type -> weir.v1.CompareBlocksRequest
+	4, // 7: weir.v1.Blocks.ReadBlocks:input_type -> weir.v1.ReadBlocksRequest
+	6, // 8: weir.v1.Blocks.ChangedBlocks:input_type -> weir.v1.ChangedBlocksRequest
+	1, // 9: weir.v1.Blocks.SumBlocks:output_type -> weir.v1.SumBlocksReply
+	3, // 10: weir.v1.Blocks.CompareBlocks:output_type -> weir.v1.CompareBlocksReply
+	5, // 11: weir.v1.Blocks.ReadBlocks:output_type -> weir.v1.ReadBlocksReply
+	7, // 12: weir.v1.Blocks.ChangedBlocks:output_type -> weir.v1.ChangedBlocksReply
+	9, // [9:13] is the sub-list for method output_type
+	5, // [5:9] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_blocks_proto_init() }
@@ -452,7 +586,7 @@ func file_blocks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_blocks_proto_rawDesc), len(file_blocks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
+	Blocks_SumBlocks_FullMethodName     = "/weir.v1.Blocks/SumBlocks"
 	Blocks_CompareBlocks_FullMethodName = "/weir.v1.Blocks/CompareBlocks"
 	Blocks_ReadBlocks_FullMethodName    = "/weir.v1.Blocks/ReadBlocks"
 	Blocks_ChangedBlocks_FullMethodName = "/weir.v1.Blocks/ChangedBlocks"
@@ -30,6 +31,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type BlocksClient interface {
+	// SumBlocks returns one hash for each span of some blocks of a volume at a point. Release 0.5.0 added it.
+	SumBlocks(ctx context.Context, in *SumBlocksRequest, opts ...grpc.CallOption) (*SumBlocksReply, error)
 	// CompareBlocks compares the caller's hashes of some blocks with those of a volume at a point.
 	CompareBlocks(ctx context.Context, in *CompareBlocksRequest, opts ...grpc.CallOption) (*CompareBlocksReply, error)
 	// ReadBlocks returns some blocks of a volume at a point, compressed together.
@@ -44,6 +47,16 @@ type blocksClient struct {
 
 func NewBlocksClient(cc grpc.ClientConnInterface) BlocksClient {
 	return &blocksClient{cc}
+}
+
+func (c *blocksClient) SumBlocks(ctx context.Context, in *SumBlocksRequest, opts ...grpc.CallOption) (*SumBlocksReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SumBlocksReply)
+	err := c.cc.Invoke(ctx, Blocks_SumBlocks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
 }
 
 func (c *blocksClient) CompareBlocks(ctx context.Context, in *CompareBlocksRequest, opts ...grpc.CallOption) (*CompareBlocksReply, error) {
@@ -80,6 +93,8 @@ func (c *blocksClient) ChangedBlocks(ctx context.Context, in *ChangedBlocksReque
 // All implementations must embed UnimplementedBlocksServer
 // for forward compatibility.
 type BlocksServer interface {
+	// SumBlocks returns one hash for each span of some blocks of a volume at a point. Release 0.5.0 added it.
+	SumBlocks(context.Context, *SumBlocksRequest) (*SumBlocksReply, error)
 	// CompareBlocks compares the caller's hashes of some blocks with those of a volume at a point.
 	CompareBlocks(context.Context, *CompareBlocksRequest) (*CompareBlocksReply, error)
 	// ReadBlocks returns some blocks of a volume at a point, compressed together.
@@ -96,6 +111,9 @@ type BlocksServer interface {
 // pointer dereference when methods are called.
 type UnimplementedBlocksServer struct{}
 
+func (UnimplementedBlocksServer) SumBlocks(context.Context, *SumBlocksRequest) (*SumBlocksReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method SumBlocks not implemented")
+}
 func (UnimplementedBlocksServer) CompareBlocks(context.Context, *CompareBlocksRequest) (*CompareBlocksReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method CompareBlocks not implemented")
 }
@@ -124,6 +142,24 @@ func RegisterBlocksServer(s grpc.ServiceRegistrar, srv BlocksServer) {
 		t.testEmbeddedByValue()
 	}
 	s.RegisterService(&Blocks_ServiceDesc, srv)
+}
+
+func _Blocks_SumBlocks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SumBlocksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BlocksServer).SumBlocks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Blocks_SumBlocks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BlocksServer).SumBlocks(ctx, req.(*SumBlocksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
 }
 
 func _Blocks_CompareBlocks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
@@ -187,6 +223,10 @@ var Blocks_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "weir.v1.Blocks",
 	HandlerType: (*BlocksServer)(nil),
 	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "SumBlocks",
+			Handler:    _Blocks_SumBlocks_Handler,
+		},
 		{
 			MethodName: "CompareBlocks",
 			Handler:    _Blocks_CompareBlocks_Handler,

@@ -77,6 +77,8 @@ func (p *Provider) Invoke(ctx context.Context, method string, request, reply any
 	switch blocks := (blocksync.Server{Points: p}); r := request.(type) {
 	case *rpc.CompareBlocksRequest:
 		result, err = blocks.CompareBlocks(ctx, r)
+	case *rpc.SumBlocksRequest:
+		result, err = blocks.SumBlocks(ctx, r)
 	case *rpc.ReadBlocksRequest:
 		result, err = blocks.ReadBlocks(ctx, r)
 	case *rpc.ChangedBlocksRequest:
@@ -121,6 +123,8 @@ func (p *Provider) ExplainPoint(_ context.Context, r *rpc.ExplainPointRequest) (
 		return nil, rpc.ErrUnknown
 	} else if r.Volume == nil {
 		return reply, nil
+	} else if r.Since.End > r.Point.End {
+		return nil, rpc.ErrBadRequest
 	}
 	now, before := p.volume(r.Point, r.Volume), p.volume(r.Since, r.Volume)
 	reply.End = int64(len(now))
