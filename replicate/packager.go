@@ -113,6 +113,9 @@ func (p *packager) change(v intercept.EpochVolume, state leaf.State) codec.Volum
 	if p.resync {
 		ch.Old, ch.Whole = nil, true
 	}
+	if old, ok := v.Old.(*partialOld); ok && old.staging != nil {
+		ch.Staging = old.staging
+	}
 	ch.Extents = make([]codec.Extent, len(v.Extents))
 	for i, x := range v.Extents {
 		ch.Extents[i] = codec.Extent{Off: x.Off, Len: x.Len, Zero: x.Zero, Tag: x.Tag}

@@ -59,8 +59,8 @@ func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, v *inter
 		if len(blocks) > 0 && staging.size != v.Size {
 			return errNotStaged
 		}
-		have, err := s.blockHashes(staging, blocks, true)
-		if err == nil && !slices.Equal(blockdiff.Decode(have), want) {
+		have, err := s.blockLeaves(staging, blocks)
+		if err == nil && !slices.Equal(have, want) {
 			return errNotStaged
 		}
 		return err

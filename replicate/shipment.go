@@ -169,7 +169,7 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	}
 	go func() {
 		defer close(k.done)
-		k.err = s.learnOld(volumes)
+		k.err = s.learnOld(term, volumes)
 		if k.err == nil {
 			k.commit, k.err = p.pack(k.out.ctx, h.epoch, volumes, previous, group.ID(), group.Timeline(), states, put)
 		}

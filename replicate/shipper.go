@@ -87,6 +87,7 @@ type Shipper struct {
 	current     *shipment
 	ahead       *shipment           // the shipment after current; dropped when the session ends; nil: none
 	headVolumes []chain.VolumeState // at the provider's newest point
+	lastPart    *stagedPart         // nil before the first staged round
 	act         Act
 	term        uint64           // term of the last session
 	format      uint32           // newest pack format that the session's provider can decode

@@ -8,18 +8,18 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
-	"github.com/weirstor/weir/replicate/signature"
 )
 
 // A gateway without a local copy cannot hold a large round until it is complete. It stages the round instead: each part is committed to
 // hidden staging volumes, in a point whose real volumes and time are those of the previous round. The epoch that ends the round
 // publishes it: its packs copy the blocks from the staging volumes, and its commit deletes those. Which blocks to copy follows from the
 // leaves of both sides, so a restart needs no record of the stages.
-
-// scrambleSample is the number of staged blocks for which one signature is fetched, for the ransomware alert.
-const scrambleSample = 8
+//
+// A part is encoded like a small round. Its old content is that of the staging volume in the blocks that earlier parts have changed, and
+// that of the real volume elsewhere.
 
 // headView returns a volume at the last committed point. Its size is 0 if the point lacks the volume.
 func (s *Shipper) headView(ctx context.Context, id ident.VolumeID) *PointView {
@@ -42,22 +42,41 @@ func (s *Shipper) packStaged(ctx context.Context, term uint64, ledger intercept.
 	if err != nil {
 		return err
 	}
-	volumes := slices.Clone(h.epoch.Volumes())
+	volumes, head := slices.Clone(h.epoch.Volumes()), s.headVolumes
+	part := &stagedPart{previous: ledger.Committed, volumes: map[ident.VolumeID]*stagingVolume{}}
+	// The ledger lacks the staging volumes that another gateway has left.
+	before, states := statesOf(&chain.Commit{Volumes: head}), map[ident.VolumeID]leaf.State{}
 	for i := range volumes {
 		v := &volumes[i]
-		v.Extents = slices.DeleteFunc(slices.Clone(v.Extents), func(x intercept.Extent) bool { return x.Zero })
-		old := newPartialOld(s.headView(ctx, v.ID.Staging()), nil, v.New)
-		s.sampleCompressible(old, s.headView(ctx, v.ID), v.Extents)
-		v.ID, v.Name, v.Partial, v.Old = v.ID.Staging(), ident.IncomingPrefix+v.Name, true, old
+		old := s.stagedOld(ctx, v)
+		if v.Old, states[v.ID] = old, before[v.ID.Staging()]; old.local != nil {
+			part.volumes[v.ID] = old.staging
+		}
 	}
-	p, head := s.separatePackager(s.share), s.headVolumes
+	p := *s.packager
 	p.amend = func(c *chain.Commit) {
-		c.Time = at.UnixNano()
-		p.addUnchanged(c, head)
+		c.Time, c.Volumes = at.UnixNano(), stagedVolumes(head, c.Volumes)
+		part.point = c.Point()
 	}
-	// The ledger lacks the staging volumes that another gateway has left.
-	s.pack(ctx, h, p, term, volumes, ledger.Committed, statesOf(&chain.Commit{Volumes: head}))
+	s.lastPart = part
+	s.pack(ctx, h, &p, term, volumes, ledger.Committed, states)
 	return nil
+}
+
+// stagedOld returns the old content of v in a staged part. If the gateway does not know which blocks are staged, as after a restart, the
+// provider's leaves tell that for the written blocks. Discards are then removed from v, because they may be huge.
+func (s *Shipper) stagedOld(ctx context.Context, v *intercept.EpochVolume) *partialOld {
+	real := s.headView(ctx, v.ID)
+	old := newPartialOld(real, nil, v.New)
+	old.staging = &stagingVolume{view: s.headView(ctx, v.ID.Staging()), held: blockSet{}, changed: blockSet{}}
+	if v.Compare {
+		s.narrow(ctx, v, real)
+	} else if held, ok := s.lastPart.heldAt(real.point, s.headVolumes, v.ID); ok {
+		old.local, old.staging.held = v.Old.(intercept.LeafView), held
+		return old
+	}
+	v.Extents = slices.DeleteFunc(slices.Clone(v.Extents), func(x intercept.Extent) bool { return x.Zero })
+	return old
 }
 
 // stagedTime returns the time for a staged point, which must not present the previous round as newer than it is.
@@ -71,32 +90,21 @@ func (s *Shipper) stagedTime(ctx context.Context) (time.Time, error) {
 	return at, nil
 }
 
-// sampleCompressible records in o which of the blocks that the extents replace in real were compressible. Without an answer, all were.
-func (s *Shipper) sampleCompressible(o *partialOld, real *PointView, extents []intercept.Extent) {
-	blocks := blocksOf(extents, real.size, false)
-	var samples []int64
-	for group := range slices.Chunk(blocks, scrambleSample) {
-		samples = append(samples, group[0])
+// stagedVolumes returns the volumes of a staged commit: the real volumes of head with the statistics of the packaged ones, and then the
+// packaged ones as staging volumes.
+func stagedVolumes(head, packaged []chain.VolumeState) []chain.VolumeState {
+	out := slices.DeleteFunc(slices.Clone(head), func(v chain.VolumeState) bool { return v.Volume.IsStaging() })
+	for i := range out {
+		out[i].Counts = codec.ClassCounts{}
 	}
-	signatures, err := s.blockHashes(real, samples, false)
-	for i, block := range blocks {
-		if err != nil || (*signature.Signature)(signatures[i/scrambleSample*signature.Bytes:]).Compressible() {
-			o.compressible[block] = true
+	for _, v := range packaged {
+		if i := slices.IndexFunc(out, func(real chain.VolumeState) bool { return real.Volume == v.Volume }); i >= 0 {
+			out[i].Counts, v.Counts = v.Counts, codec.ClassCounts{}
 		}
+		v.Volume, v.Name, v.Partial = v.Volume.Staging(), ident.IncomingPrefix+v.Name, true
+		out = append(out, v)
 	}
-}
-
-// addUnchanged adds the real volumes of head to a commit of staging volumes, and moves the statistics to them.
-func (p *packager) addUnchanged(c *chain.Commit, head []chain.VolumeState) {
-	real := slices.DeleteFunc(slices.Clone(head), func(v chain.VolumeState) bool { return v.Volume.IsStaging() })
-	for i := range real {
-		id := real[i].Volume
-		real[i].Counts, p.encodings[id], p.scrambled[id] = codec.ClassCounts{}, p.encodings[id.Staging()], p.scrambled[id.Staging()]
-		if k := slices.Index(c.VolumeIDs(), id.Staging()); k >= 0 {
-			real[i].Counts, c.Volumes[k].Counts = c.Volumes[k].Counts, codec.ClassCounts{}
-		}
-	}
-	c.Volumes = append(real, c.Volumes...)
+	return out
 }
 
 // packUnstaged gives up the staging volumes, and starts packaging all differences from the provider's real volumes.

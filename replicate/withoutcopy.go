@@ -12,7 +12,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
-	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/replicate/signature"
 	"github.com/weirstor/weir/target/backoff"
@@ -84,13 +83,13 @@ func eachRun(blocks []int64, visit func(first int64, n int) error) error {
 }
 
 // learnOld fills the partialOld views among volumes with the provider's hashes.
-func (s *Shipper) learnOld(volumes []intercept.EpochVolume) error {
+func (s *Shipper) learnOld(term uint64, volumes []intercept.EpochVolume) error {
 	for _, v := range volumes {
 		o, ok := v.Old.(*partialOld)
 		if !ok {
 			continue
 		}
-		if err := s.fetchLeaves(o, v.Extents); err != nil {
+		if err := s.fetchLeaves(o, &v); err != nil {
 			return err
 		}
 		sign := !v.Partial // the previous point of a first copy may not be committed yet
@@ -102,30 +101,55 @@ func (s *Shipper) learnOld(volumes []intercept.EpochVolume) error {
 			if !sign || len(blocks) == 0 {
 				continue
 			}
-			signatures, err := s.blockHashes(o.remote, blocks, false)
-			if sign = err == nil; !sign {
-				s.opt.Logger.Warn("the provider has sent no signatures, so changed blocks are sent whole", "group", s.opt.GroupName, "reason", err)
-			} else if err := inBackground(func() error { return o.locateGrains(blocks, signatures, written) }); err != nil {
+			if err = s.locateOld(o, blocks, written); err == nil {
+				continue
+			}
+			if intercept.IsUnavailable(err) || errors.Is(err, errNoAnswer) && s.waitsForSignatures(term, o) {
 				return err
 			}
+			sign = false
+			s.opt.Logger.Warn("the provider has sent no signatures, so changed blocks are sent whole", "group", s.opt.GroupName, "reason", err)
 		}
 	}
 	return nil
 }
 
-// fetchLeaves fetches the old leaves of the written blocks, unless the gateway has them.
-func (s *Shipper) fetchLeaves(o *partialOld, extents []intercept.Extent) error {
+// reachTimeout is the time after which the provider counts as unreachable.
+const reachTimeout = 5 * time.Second
+
+// waitsForSignatures reports whether an epoch is packaged again after errNoAnswer. Whole blocks are worth their cost only if they make a
+// recovery point sooner, which they do neither in a staged part nor during an outage.
+func (s *Shipper) waitsForSignatures(term uint64, o *partialOld) bool {
+	ctx, cancel := context.WithTimeout(o.remote.ctx, reachTimeout)
+	defer cancel()
+	return o.staging != nil || s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, ident.Point{}) != nil
+}
+
+// fetchLeaves fetches the old leaves of the written blocks, unless the gateway has them. A staging volume holds those that are not zero
+// there.
+func (s *Shipper) fetchLeaves(o *partialOld, v *intercept.EpochVolume) error {
 	if o.local != nil {
 		return nil
 	}
-	blocks := blocksOf(extents, o.remote.size, true)
-	hashes, err := s.blockHashes(o.remote, blocks, true)
-	for i, l := range blockdiff.Decode(hashes) {
-		if l != 0 {
-			o.leaves[blocks[i]] = l
+	for _, block := range blocksOf(v.Extents, v.Size, false) {
+		o.leaves[block] = 0
+	}
+	for _, from := range o.holders() {
+		blocks := o.heldBy(o.remote, blocksOf(v.Extents, from.size, true))
+		leaves, err := s.blockLeaves(from, blocks)
+		if err != nil {
+			return err
+		}
+		for i, l := range leaves {
+			if l == 0 {
+				continue
+			}
+			if o.leaves[blocks[i]] = l; from != o.remote {
+				o.staging.held.add(blocks[i])
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 // markOverwritten marks the written blocks that held data as unknown, and returns them. With suspect they count as compressible until
@@ -137,7 +161,7 @@ func (o *partialOld) markOverwritten(written []int64, suspect bool) (blocks []in
 		for i, l := range leaves {
 			if block := first + int64(i); l != 0 {
 				blocks, o.overwritten[block] = append(blocks, block), nil
-				o.compressible[block] = o.compressible[block] || suspect
+				o.compressible[block] = suspect
 			}
 		}
 		return err
@@ -145,35 +169,55 @@ func (o *partialOld) markOverwritten(written []int64, suspect bool) (blocks []in
 	return blocks, err
 }
 
-// locateGrains finds the old grains of blocks in the new content: at their own address, or anywhere in the written blocks.
-func (o *partialOld) locateGrains(blocks []int64, signatures []byte, written []int64) error {
-	seed, buf := signature.Seed(rpc.FromPoint(o.remote.point)), make([]byte, min(readBytesMax, len(written)*leaf.BlockSize))
-	offsets := make([]grainOffsets, len(blocks))
-	var moved []uint64
-	var results []*int64
-	for i, block := range blocks {
-		if err := o.new.ReadAt(buf[:leaf.BlockSize], block*leaf.BlockSize); err != nil {
+// locateOld finds the old content of blocks in the new content: at its own address, or anywhere in the written blocks.
+func (s *Shipper) locateOld(o *partialOld, blocks, written []int64) error {
+	var compared []int64
+	var results []signature.Result
+	for _, from := range o.holders() {
+		held := o.heldBy(from, blocks)
+		more, err := s.compareBlocks(from, o.new, held)
+		if err != nil {
 			return err
 		}
-		old, new := (*signature.Signature)(signatures[i*signature.Bytes:]), signature.Of(buf, seed)
-		o.overwritten[block], o.compressible[block] = &offsets[i], old.Compressible()
-		for g := range codec.BlockGrains {
-			offsets[i][g] = block*leaf.BlockSize + int64(g)*codec.GrainBytes
-			if old.Grain(g) != new.Grain(g) {
-				moved, results = append(moved, old.Grain(g)), append(results, &offsets[i][g])
-			}
+		compared, results = append(compared, held...), append(results, more...)
+	}
+	return inBackground(func() error { return o.locateGrains(compared, results, written) })
+}
+
+// locateGrains records the results for blocks, and searches the written blocks for the grains that differ.
+func (o *partialOld) locateGrains(blocks []int64, results []signature.Result, written []int64) error {
+	var moved []uint64
+	for i := range results {
+		for g := range results[i].Differing.All() {
+			moved = append(moved, results[i].Grains[g])
 		}
 	}
-	finder := signature.NewFinder(moved, seed)
+	finder := signature.NewFinder(moved, signature.Seed(rpc.FromPoint(o.remote.point)))
+	buf := make([]byte, min(readBytesMax, len(written)*leaf.BlockSize))
 	err := eachRun(written, func(first int64, n int) error {
 		err := cmp.Or(o.remote.ctx.Err(), o.new.ReadAt(buf[:n*leaf.BlockSize], first*leaf.BlockSize))
 		finder.Search(buf[:n*leaf.BlockSize], first*leaf.BlockSize)
 		return err
 	})
-	for i, grain := range moved {
-		*results[i] = finder.Offset(grain)
+	if err != nil {
+		return err
 	}
-	return err
+	for i, block := range blocks {
+		r := &results[i]
+		b := &oldBlock{known: r.Equal}
+		for g := range b.offsets {
+			b.offsets[g] = block*leaf.BlockSize + int64(g)*signature.GrainBytes
+		}
+		for g := range r.Differing.All() {
+			if off := finder.Offset(r.Grains[g]); off >= 0 {
+				b.offsets[g], b.known = off, b.known|signature.GrainSet(1<<g).Cells()
+			}
+		}
+		if o.compressible[block] = r.Compressible; b.known != 0 {
+			o.overwritten[block] = b
+		}
+	}
+	return nil
 }
 
 // errNeedsRound means that the current epoch can be sent only together with a later round.

@@ -17,7 +17,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
-	"github.com/weirstor/weir/replicate/codec"
+	"github.com/weirstor/weir/replicate/signature"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -191,7 +191,7 @@ func TestWithoutCopyFindsOldContent(t *testing.T) {
 	}{
 		{"a copy of unchanged blocks", 2000, func() { copy(r.disk[1<<20+100:], r.disk[:200_000]) }},
 		{"a shift within overwritten blocks", 2000, func() { copy(r.disk[500_077:], r.disk[500_000:700_000]) }},
-		{"one byte in each of 100 blocks", 100 * codec.GrainBytes, func() {
+		{"one byte in each of 100 blocks", 100 * signature.GrainBytes, func() {
 			for i := range 100 {
 				r.disk[vmDiskBytes-1-i*5000]++
 			}

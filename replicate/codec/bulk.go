@@ -53,7 +53,7 @@ func (j *job) startBulk(s stretch) {
 			written += min(x.Off+x.Len, s.end) - max(x.Off, s.off)
 		}
 	}
-	j.bulk.on, j.bulk.volume = written >= bulkStretchMin, pack.BulkVolumeOf(c.Volume)
+	j.bulk.on, j.bulk.volume = written >= bulkStretchMin, pack.BulkVolumeOf(c.target())
 }
 
 // windowEnd moves the end of the window [at, end) back to a slot boundary if the slot would otherwise be divided. more means that

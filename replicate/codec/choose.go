@@ -187,10 +187,14 @@ func (j *job) tally(i int, off int64, blocks []block) {
 		n := &s.Counts[b.class]
 		n.HostBytes += uint64(min(blockSize, c.Size-off))
 		n.ShareBytes += uint64(b.changed)
-		s.State = s.State.Replace(c.Volume, uint64(off/blockSize), b.before, b.after)
 		if b.unchanged {
 			s.Encodings[b.class][EncodedNotice].Bytes += uint64(min(blockSize, c.Size-off))
 			j.notices[i].add(off, min(off+blockSize, c.Size), 1)
+		} else {
+			s.State = s.State.Replace(c.target(), uint64(off/blockSize), c.replaced(off, b.before), b.after)
+			if c.Staging != nil {
+				c.Staging.NoteChanged(off / blockSize)
+			}
 		}
 		off += blockSize
 	}
@@ -325,17 +329,28 @@ func (j *job) dataUpTo(k int) int {
 	return k
 }
 
+// beginChunk adds the blocks [from, to) of w, which a data chunk touches, to a segment.
+func (j *job) beginChunk(c *VolumeChange, pass int, w *window, from, to int) {
+	j.frame.begin(pass, c.target(), int64((to-from)*blockSize), 0)
+	for k := from; k < to; k++ {
+		j.frame.leaves(c.replaced(w.off+int64(k*blockSize), j.blocks[k].before), j.blocks[k].after)
+	}
+}
+
 // dataChunk writes the chunk [a, b) of w, which touches the blocks [from, to). It reports whether most of the chunk was
 // stored as incompressible literals.
 func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []match) (raw bool) {
 	c, class := &j.changes[i], j.blocks[from].class
-	j.frame.begin(pass, c.Volume, int64((to-from)*blockSize), 0)
-	for k := from; k < to; k++ {
-		j.frame.leaves(j.blocks[k].before, j.blocks[k].after)
-	}
+	j.beginChunk(c, pass, w, from, to)
 	j.matcher.end(w, a, b)
 	j.frame.stable = w.inStream
-	encoding, got := j.frame.dataChunk(w.off+int64(a), class, w.new[a:b], a, matches)
+	var encoding Encoding
+	var got [numColumns]int
+	if c.Staging != nil {
+		encoding, got = j.stagedChunk(w, class, a, b, matches)
+	} else {
+		encoding, got = j.frame.dataChunk(w.off+int64(a), class, w.new[a:b], a, matches)
+	}
 	j.frame.stable = false
 	every := 1
 	if j.sensitivity == Fast || j.pace() == rushed {

@@ -62,10 +62,7 @@ func (j *job) markDeduplicated(i int, w *window) {
 func (j *job) deduplicate(i int, w *window, from, to int) {
 	c, f := &j.changes[i], &j.frame
 	a, b := from*blockSize, to*blockSize
-	f.begin(passData, c.Volume, int64(b-a), 0)
-	for k := from; k < to; k++ {
-		f.leaves(j.blocks[k].before, j.blocks[k].after)
-	}
+	j.beginChunk(c, passData, w, from, to)
 	j.matcher.end(w, a, b)
 	before, off := f.sizes(), w.off+int64(a)
 	f.cols.uvarint(colGaps, uint64(off-f.end))

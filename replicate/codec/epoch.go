@@ -35,12 +35,15 @@ func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
 	for i := range changes {
 		c := &changes[i]
 		ep.byID[c.Volume], ep.volumes = i, append(ep.volumes, c.Volume)
-		if len(c.Extents) > 0 || len(ep.pieces) > 1 {
+		if len(c.Extents) > 0 || len(ep.pieces) > 1 || ep.staged() {
 			ep.named = append(ep.named, c.Volume)
 		}
 		for _, x := range c.Extents {
 			ep.written += x.Len
 		}
+	}
+	if ep.staged() {
+		ep.nameStaging()
 	}
 	return ep, nil
 }

@@ -49,9 +49,10 @@ func convertSums(b, before []byte) {
 	}
 }
 
-// writesSums reports whether the volume's inodes may use the ext4 inode encoding, which leaves out checksums.
+// writesSums reports whether the volume's inodes may use the ext4 inode encoding, which leaves out checksums. That encoding can
+// refer only to the volume that is written.
 func (fm *fsMatcher) writesSums(c *VolumeChange) bool {
-	return fm.frameType >= extInodeFrameType && c.Old != nil && strings.Contains(c.Map.FileSystem(), "ext4")
+	return fm.frameType >= extInodeFrameType && c.Old != nil && c.Staging == nil && strings.Contains(c.Map.FileSystem(), "ext4")
 }
 
 // extInodes improves the matches for the chunk [a, b) of w. It replaces the matches for runs of modified ext4 inodes with

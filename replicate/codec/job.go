@@ -91,6 +91,7 @@ type job struct {
 	zeroes     zeroRun
 	hole       hole
 	notices    []notice // by index of changes
+	redirected []match  // buffer of stagedChunk
 }
 
 // notice counts unchanged blocks of a volume.
@@ -208,7 +209,7 @@ func (j *job) run(ctx context.Context) error {
 	j.update.logged = j.fs.logged
 	for i, n := range j.notices {
 		if n.blocks > 0 {
-			j.frame.notice(j.changes[i].Volume, n.off, n.end-n.off, n.blocks)
+			j.frame.notice(j.changes[i].target(), n.off, n.end-n.off, n.blocks)
 			j.summary.Volumes[i].Encodings[classify.ZeroBlock][EncodedNotice].Chunks++
 		}
 	}

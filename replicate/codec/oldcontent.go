@@ -74,7 +74,13 @@ func (d *decoder) copyOld(v int, p []byte, off int64) error {
 		clear(p)
 		return nil
 	}
-	if err := d.near.read(view, d.table[v], p, off); err != nil {
+	var err error
+	if _, partial := view.(Partial); partial { // the rest of a cache page is seldom known
+		err = view.ReadAt(p, off)
+	} else {
+		err = d.near.read(view, d.table[v], p, off)
+	}
+	if err != nil {
 		return fmt.Errorf("old content of volume %s at %d+%d: %w", d.table[v], off, len(p), err)
 	}
 	return nil

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// GrainBytes is the unit in which the content of a Partial is known.
-	GrainBytes = 256
-	// BlockGrains is the number of grains in a leaf block.
-	BlockGrains = blockSize / GrainBytes
-	// AllGrains is the result of Partial.Known for a block that is known entirely.
-	AllGrains = 1<<BlockGrains - 1
+	// CellBytes is the unit in which the content of a Partial is known.
+	CellBytes = blockSize / blockCells
+	// AllCells is the result of Partial.Known for a block that is known entirely.
+	AllCells = 1<<blockCells - 1
+
+	blockCells = 64
 )
 
 // Partial is old content of which the Encoder knows the leaves, but only some bytes. ReadAt fails for a range with unknown bytes. Bytes
@@ -23,8 +23,8 @@ type Partial interface {
 	View
 	// Leaves fills dst with the leaves of the blocks from first on, which the epoch has written.
 	Leaves(dst []leaf.Leaf, first int64) error
-	// Known has a bit for each known grain of a block, the lowest bit for the first grain.
-	Known(block int64) uint16
+	// Known has a bit for each known cell of a block, the lowest bit for the first cell.
+	Known(block int64) uint64
 	// Compressible returns the result of the function Compressible for a block that the epoch has written.
 	Compressible(block int64) bool
 }
@@ -38,9 +38,9 @@ func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
 			continue
 		}
 		for known := v.Known(at / blockSize); known != 0; {
-			a := bits.TrailingZeros16(known)
-			b := a + bits.TrailingZeros16(^(known >> a))
-			if err := v.ReadAt(block[a*GrainBytes:b*GrainBytes], at+int64(a)*GrainBytes); err != nil {
+			a := bits.TrailingZeros64(known)
+			b := a + bits.TrailingZeros64(^(known >> a))
+			if err := v.ReadAt(block[a*CellBytes:b*CellBytes], at+int64(a)*CellBytes); err != nil {
 				return err
 			}
 			known = known >> b << b
@@ -89,14 +89,19 @@ func complement(dst, src []byte) {
 
 // loadKnown loads the run of known bytes around addr, as far as it lies in the two blocks at lo.
 func (c *cursor) loadKnown(v Partial, lo, addr int64) error {
-	known := uint32(v.Known(lo/blockSize)) | uint32(v.Known(lo/blockSize+1))<<BlockGrains
-	grain := int(addr-lo) / GrainBytes
-	end := grain + bits.TrailingZeros32(^(known >> grain))
-	if end == grain {
+	known := [2]uint64{v.Known(lo / blockSize), v.Known(lo/blockSize + 1)}
+	k, cell := int(addr-lo)/blockSize, int(addr%blockSize)/CellBytes
+	if known[k]>>cell&1 == 0 {
 		return nil
 	}
-	start := bits.Len32(^known & (1<<grain - 1))
-	lo, n := lo+int64(start)*GrainBytes, (end-start)*GrainBytes
+	start := k*blockCells + bits.Len64(^known[k]&(1<<cell-1))
+	end := k*blockCells + cell + bits.TrailingZeros64(^(known[k] >> cell))
+	if start == blockCells {
+		start = bits.Len64(^known[0])
+	} else if end == blockCells {
+		end += bits.TrailingZeros64(^known[1])
+	}
+	lo, n := lo+int64(start)*CellBytes, (end-start)*CellBytes
 	if err := v.ReadAt(c.buf[:n], lo); err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func (r *rowFinder) loadAround(w *window, m match) {
 }
 
 func (r *rowFinder) load(p oldPage) {
-	if v, ok := r.view(p.volume).(Partial); ok && v.Known(p.off/blockSize)&v.Known(p.off/blockSize+1) != AllGrains {
+	if v, ok := r.view(p.volume).(Partial); ok && v.Known(p.off/blockSize)&v.Known(p.off/blockSize+1) != AllCells {
 		return
 	}
 	slot := r.loaded % rowPages

@@ -139,6 +139,9 @@ func (r *frameReader) readShort(t *tight.Reader, volumes, table []ident.VolumeID
 
 // closeShort finishes the epoch as a short pack if the open frame is the whole epoch and fits in one.
 func (j *job) closeShort() (done bool, err error) {
+	if j.staged() { // a short pack numbers the commit's volumes, which are not those of changes
+		return false, nil
+	}
 	if j.enc.frameType < shortFrameType || j.frame.empty() || len(j.open) > 0 || len(j.packs) > 0 || len(j.pieces) > 1 || j.dedup.bytes > 0 {
 		return false, nil
 	}

@@ -35,6 +35,10 @@ type VolumeChange struct {
 	// content. Old must be nil, and State is the state hash of the blocks outside the extents.
 	Whole bool
 
+	// Staging, if not nil, makes the packs write the staging volume, and the state hashes are then that volume's. It must be set for all
+	// volumes of an epoch or for none.
+	Staging Staging
+
 	Sensitivity *Sensitivity // nil: use Options.Sensitivity
 	Stored      Stored       // finds blocks of New that the provider already stores; may be nil
 }

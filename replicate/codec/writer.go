@@ -168,15 +168,25 @@ func (w *frameWriter) zeroChunk(off, n int64) {
 // offset of new[0]. It returns the chunk's encoding and the bytes added to each column.
 func (w *frameWriter) dataChunk(off int64, class classify.Class, new []byte, base int, matches []match) (e Encoding, got [numColumns]int) {
 	before := w.sizes()
+	w.chunk(off, class, new, base, matches)
+	return w.accountChunk(class, len(new), matches, before)
+}
+
+// chunk is dataChunk without the statistics.
+func (w *frameWriter) chunk(off int64, class classify.Class, new []byte, base int, matches []match) {
 	w.cols.uvarint(colGaps, uint64(off-w.end))
 	w.rest = classSame
 	w.tokens(uint8(class), new, base, matches)
 	w.end = off + int64(len(new))
+}
+
+// accountChunk attributes the growth of the columns since the sizes in before to a chunk of n bytes. Its results are those of dataChunk.
+func (w *frameWriter) accountChunk(class classify.Class, n int, matches []match, before [numColumns]int) (e Encoding, got [numColumns]int) {
 	got = w.sizes()
 	for i := range got {
 		got[i] -= before[i]
 	}
-	e = encodingOf(len(new), matches, got[colRaw] > got[colData])
+	e = encodingOf(n, matches, got[colRaw] > got[colData])
 	w.account(class, e, before)
 	return e, got
 }

@@ -23,7 +23,7 @@ func (j *job) zero(i, pass int, off int64, blocks []block) error {
 		z.off = off
 	}
 	for k := range blocks {
-		z.leaves = append(z.leaves, blocks[k].before)
+		z.leaves = append(z.leaves, j.changes[i].replaced(off+int64(k*blockSize), blocks[k].before))
 	}
 	z.end = off + int64(len(blocks)*blockSize)
 	return nil
@@ -36,7 +36,7 @@ func (j *job) closeZeroes(i, pass int) error {
 		return nil
 	}
 	hull := z.end - z.off
-	j.frame.begin(pass, c.Volume, 0, hull)
+	j.frame.begin(pass, c.target(), 0, hull)
 	for _, before := range z.leaves {
 		j.frame.leaves(before, 0)
 	}

@@ -27,9 +27,11 @@ type SignBlocksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
 	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	Runs          []uint64               `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"` // pairs of counts: blocks to skip, then blocks to describe, at most 256 in a pair and 4096 in all
-	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`        // bytes of the volume at the point
-	Leaves        bool                   `protobuf:"varint,5,opt,name=leaves,proto3" json:"leaves,omitempty"`    // return leaves instead of signatures
+	Runs          []uint64               `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`   // pairs of counts: blocks to skip, then blocks to describe, at most 256 in a pair and 4096 in all
+	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`          // bytes of the volume at the point
+	Leaves        bool                   `protobuf:"varint,5,opt,name=leaves,proto3" json:"leaves,omitempty"`      // return leaves instead of signatures
+	Outline       bool                   `protobuf:"varint,6,opt,name=outline,proto3" json:"outline,omitempty"`    // return outlines; release 0.4.0 ignores it
+	Differing     []byte                 `protobuf:"bytes,7,opt,name=differing,proto3" json:"differing,omitempty"` // if not empty, return details: 2 bytes for each block, with a bit for each grain; release 0.4.0 ignores it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,9 +101,23 @@ func (x *SignBlocksRequest) GetLeaves() bool {
 	return false
 }
 
+func (x *SignBlocksRequest) GetOutline() bool {
+	if x != nil {
+		return x.Outline
+	}
+	return false
+}
+
+func (x *SignBlocksRequest) GetDiffering() []byte {
+	if x != nil {
+		return x.Differing
+	}
+	return nil
+}
+
 type SignBlocksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hashes        []byte                 `protobuf:"bytes,1,opt,name=hashes,proto3" json:"hashes,omitempty"` // 129 bytes for each block, or 8 for its leaf
+	Hashes        []byte                 `protobuf:"bytes,1,opt,name=hashes,proto3" json:"hashes,omitempty"` // for each block, its signature, leaf, outline or detail
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,13 +163,15 @@ var File_signatures_proto protoreflect.FileDescriptor
 
 const file_signatures_proto_rawDesc = "" +
 	"\n" +
-	"\x10signatures.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\x91\x01\n" +
+	"\x10signatures.proto\x12\aweir.v1\x1a\x0eprovider.proto\"\xc9\x01\n" +
 	"\x11SignBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x12\n" +
 	"\x04runs\x18\x03 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06leaves\x18\x05 \x01(\bR\x06leaves\")\n" +
+	"\x06leaves\x18\x05 \x01(\bR\x06leaves\x12\x18\n" +
+	"\aoutline\x18\x06 \x01(\bR\aoutline\x12\x1c\n" +
+	"\tdiffering\x18\a \x01(\fR\tdiffering\")\n" +
 	"\x0fSignBlocksReply\x12\x16\n" +
 	"\x06hashes\x18\x01 \x01(\fR\x06hashes2P\n" +
 	"\n" +

@@ -2,6 +2,7 @@ package signature
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -51,7 +52,7 @@ func parseRuns(q *rpc.SignBlocksRequest) (runs []leaf.Run, ok bool) {
 			return nil, false
 		}
 	}
-	return runs, true
+	return runs, len(q.GetDiffering()) == 0 || uint64(len(q.GetDiffering())) == grainSetBytes*total
 }
 
 // Answer computes the reply to q with up to width concurrent reads. A gateway calls it too, if the node is of a release without
@@ -59,15 +60,18 @@ func parseRuns(q *rpc.SignBlocksRequest) (runs []leaf.Run, ok bool) {
 func Answer(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, width int) (*rpc.SignBlocksReply, error) {
 	runs, ok := parseRuns(q)
 	if !ok {
-		return nil, fmt.Errorf("%w: the list of blocks is too long, or exceeds the volume", rpc.ErrBadRequest)
+		return nil, fmt.Errorf("%w: the list of blocks is too long, exceeds the volume, or does not match the list of grains", rpc.ErrBadRequest)
 	}
 	parts := make([][]byte, len(runs))
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(width)
+	rest := q.GetDiffering()
 	for i, r := range runs {
+		differing := rest[:min(len(rest), grainSetBytes*int(r.Count))]
+		rest = rest[len(differing):]
 		reads.Go(func() (err error) {
 			if err = ctx.Err(); err == nil {
-				parts[i], err = answerRun(ctx, from, q, r)
+				parts[i], err = answerRun(ctx, from, q, r, differing)
 			}
 			return err
 		})
@@ -78,7 +82,7 @@ func Answer(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, width in
 	return &rpc.SignBlocksReply{Hashes: slices.Concat(parts...)}, nil
 }
 
-func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r leaf.Run) (out []byte, err error) {
+func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r leaf.Run, differing []byte) (out []byte, err error) {
 	if q.GetLeaves() {
 		reply, err := from.Leaves(ctx, &rpc.LeavesRequest{Point: q.GetPoint(), Volume: q.GetVolume(), First: r.First, Count: uint32(r.Count)})
 		return reply.GetLeaves(), err
@@ -86,9 +90,17 @@ func answerRun(ctx context.Context, from Reader, q *rpc.SignBlocksRequest, r lea
 	off := int64(r.First) * leaf.BlockSize
 	n := min(int64(r.Count)*leaf.BlockSize, q.GetSize()-off)
 	reply, err := from.ReadPoint(ctx, &rpc.ReadPointRequest{Point: q.GetPoint(), Volume: q.GetVolume(), Offset: off, Length: uint32(n)})
+	seed := Seed(q.GetPoint())
 	for block := range slices.Chunk(reply.GetData(), leaf.BlockSize) {
-		s := Of(append(block, leaf.ZeroPage[len(block):]...), Seed(q.GetPoint()))
-		out = append(out, s[:]...)
+		switch block = append(block, leaf.ZeroPage[len(block):]...); {
+		case len(differing) > 0:
+			out, differing = appendDetail(out, block, GrainSet(binary.LittleEndian.Uint16(differing)), seed), differing[grainSetBytes:]
+		case q.GetOutline():
+			out = appendOutline(out, block, seed)
+		default:
+			s := Of(block, seed)
+			out = append(out, s[:]...)
+		}
 	}
 	return out, err
 }

@@ -6,17 +6,25 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
 const (
+	// GrainBytes is the unit in which old content is found at another address.
+	GrainBytes = 256
+	// BlockGrains is the number of grains in a block.
+	BlockGrains = leaf.BlockSize / GrainBytes
 	// Bytes is the length of the signature of one block.
-	Bytes = 8*codec.BlockGrains + 1
+	Bytes = 8*BlockGrains + 1
 	// BlocksMax is the number of blocks in one request.
 	BlocksMax = 4096
 
-	grain      = codec.GrainBytes
+	grain      = GrainBytes
+	grainCells = GrainBytes / codec.CellBytes
 	multiplier = 0x9e3779b97f4a7c15
+
+	flagCompressible = 1
 )
 
 // Signature describes one block. Every value is valid.
@@ -24,18 +32,29 @@ type Signature [Bytes]byte
 
 // Of returns the signature of a whole block.
 func Of(block []byte, seed uint64) (s Signature) {
-	for i := range codec.BlockGrains {
-		g := block[i*grain:][:grain]
-		binary.LittleEndian.PutUint64(s[8*i:], sum(rolling(g), g, seed))
+	for i := range BlockGrains {
+		binary.LittleEndian.PutUint64(s[8*i:], grainHash(block, i, seed))
 	}
-	if codec.Compressible(block) {
-		s[Bytes-1] = 1
-	}
+	s[Bytes-1] = flagsOf(block)
 	return s
 }
 
+func grainOf(block []byte, i int) []byte { return block[i*grain:][:grain] }
+
+func grainHash(block []byte, i int, seed uint64) uint64 {
+	g := grainOf(block, i)
+	return sum(rolling(g), g, seed)
+}
+
+func flagsOf(block []byte) byte {
+	if codec.Compressible(block) {
+		return flagCompressible
+	}
+	return 0
+}
+
 // Compressible returns the result of codec.Compressible for the block.
-func (s *Signature) Compressible() bool { return s[Bytes-1]&1 != 0 }
+func (s *Signature) Compressible() bool { return s[Bytes-1]&flagCompressible != 0 }
 
 // Grain returns the hashes of grain i.
 func (s *Signature) Grain(i int) uint64 { return binary.LittleEndian.Uint64(s[8*i:]) }
