@@ -53,7 +53,7 @@ overlay() {
 root() {
 	mmdebstrap --variant=apt --include="$packages" --aptopt='Acquire::Languages "none"' --aptopt='APT::Install-Recommends "false"' \
 		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-		--dpkgopt='path-exclude=/usr/share/info/*' \
+		--dpkgopt='path-exclude=/usr/share/info/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
 		--customize-hook="sync-in $work/overlay /" --customize-hook="$here/customize.sh \"\$1\" $work" \
 		"$suite" "$work/root.tar" "deb $mirror $suite main" "deb $mirror $suite-updates main" "deb $security $suite-security main"
 	# Only the outer image formats compress the data, so the host decompresses it. In the guest, that would take a quarter of the boot time.
