@@ -33,6 +33,7 @@
 //	target/ranges        sets of ranges
 //	target/backoff       delays between retries
 //	target/ratelimit     limiting the bytes per second of background work
+//	target/stall         limiting the time for which work makes no progress
 //	target/crc32c        checksums
 //	target/errkind       the kinds of errors
 //	target/textfile      reading passwords, tokens, credential files and PEM files
