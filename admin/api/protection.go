@@ -151,6 +151,7 @@ type ProtectorReport struct {
 	Round    string   `json:"round,omitempty" doc:"the open round, whose lease is renewed"`
 	Done     int64    `json:"done_bytes,omitempty" doc:"progress of the open round"`
 	Total    int64    `json:"total_bytes,omitempty"`
+	Queued   int64    `json:"queued,omitempty" doc:"how often the open round has waited for the turn of another machine; only from the gateway's own protectors"`
 	Compare  string   `json:"compare,omitempty" doc:"why the open round reads whole disks"`
 	Error    string   `json:"error,omitempty" doc:"why the latest round failed"`
 	Failed   string   `json:"failed_request,omitempty" doc:"the request for which that round was run"`
@@ -172,6 +173,8 @@ type ProtectorOrders struct {
 	Pause   string  `json:"pause,omitempty" doc:"names a pause: end the round, release the machine, and begin no round while this is set"`
 
 	FailedOver bool `json:"failed_over,omitempty" doc:"with promoted, for a server: it was failed over, so its source must no longer serve"`
+
+	Compare bool `json:"compare,omitempty" doc:"a background check is pending; a round is due when this becomes true"`
 
 	Protocol int `json:"protocol,omitempty" doc:"the gateway's revision of the protocol; it refuses the fields of later ones"`
 }

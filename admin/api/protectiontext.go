@@ -24,9 +24,22 @@ func (p Protection) StateText() string {
 	case (p.State == ProtectionActive || p.State == ProtectionShutOff) && p.Overdue:
 		return "behind"
 	case r != nil && r.Total > 0 && (p.State == ProtectionFirstCopy || p.State == ProtectionComparing):
-		return fmt.Sprintf("%s, %d %%", text, int(100*min(float64(r.Done)/float64(r.Total), 1)))
+		return fmt.Sprintf("%s, %d %%", text, int(100*min(float64(r.Done)/float64(r.Total), 1))) + r.leftText()
 	}
 	return text
+}
+
+// leftText returns the time left as the end of a list, or "" if it is unknown.
+func (r RoundProgress) leftText() string {
+	switch {
+	case r.Left <= 0:
+		return ""
+	case r.Left < 90:
+		return ", about a minute left"
+	case r.Left < 90*60:
+		return fmt.Sprintf(", about %.0f minutes left", r.Left/60)
+	}
+	return fmt.Sprintf(", about %.1f hours left", r.Left/3600)
 }
 
 // PointText returns the age of the newest recovery point in words.

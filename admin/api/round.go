@@ -39,6 +39,8 @@ type Round struct {
 type RoundCheck struct {
 	Range Range   `json:"range" doc:"to be compared with the source; it may be empty"`
 	Lost  []Range `json:"lost,omitempty" doc:"the gateway cannot read these ranges, so they must be sent again"`
+
+	Background bool `json:"background,omitempty" doc:"check only as much of the range as delays no recovery point"`
 }
 
 // RoundChecked says how much of the copy a round has found equal to the source.
@@ -112,6 +114,8 @@ type RoundProgress struct {
 	Total   int64     `json:"total_bytes" doc:"bytes to read; 0 while unknown"`
 	Written int64     `json:"written_bytes" doc:"sent to the gateway"`
 	Compare string    `json:"compare,omitempty" doc:"why whole disks are read"`
+
+	Left float64 `json:"left_seconds,omitempty" doc:"estimated time until everything is read; absent while unknown"`
 }
 
 // SealedRound describes a sealed round.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target"
@@ -26,7 +27,20 @@ func (e *DifferenceError) Error() string {
 // Unchecked returns the range that the round has yet to check.
 func (d *Disk) Unchecked() target.Range {
 	done := min(d.checked.Load(), d.check.Len)
+	if d.checkYields() {
+		done = d.check.Len
+	}
 	return target.Range{Off: d.check.Off + done, Len: d.check.Len - done}
+}
+
+// checkYields reports whether the rest of the check is left to a later round. A background check makes some progress in each round, however
+// short the interval is.
+func (d *Disk) checkYields() bool {
+	r := d.round
+	if d.background {
+		return r.hurried.Load() || r.awaited.Load() || d.checked.Load() > 0 && time.Now().After(r.spareUntil)
+	}
+	return d.check.Len < d.Size && r.hurried.Load()
 }
 
 // MarkCompared records that the round has compared the whole disk and sent what differed, which leaves nothing to check.

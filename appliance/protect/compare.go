@@ -26,6 +26,10 @@ const LeavesPerChunk = ChunkBytes / leaf.BlockSize
 const (
 	pieceBytes = 1 << 20 // the most that is read at once
 	workers    = 8       // pieces in flight for each disk
+
+	// localHashBytes is covered by one request for hashes where that costs no round trip. The gateway then hashes its copy while the
+	// previous pieces are being read.
+	localHashBytes = workers / 2 * pieceBytes
 )
 
 // ChunkHash returns the hash of a chunk. It is 0 only for a chunk of zeroes.
@@ -104,12 +108,7 @@ func (d *Disk) scan(ctx context.Context, src io.ReaderAt, r target.Range, at api
 	g.SetLimit(workers + 1)
 	g.Go(func() error {
 		for off := r.Off; off < r.End() && running.Err() == nil; off += api.RoundHashesMax {
-			n := min(api.RoundHashesMax, r.End()-off)
-			have, err := d.target.RoundHashes(running, at, off, n)
-			if err == nil {
-				err = d.scanWindow(running, g, src, off, n, have, visit)
-			}
-			if err != nil {
+			if err := d.scanWindow(running, g, src, off, min(api.RoundHashesMax, r.End()-off), at, visit); err != nil {
 				return err
 			}
 		}
@@ -122,16 +121,27 @@ func (d *Disk) scan(ctx context.Context, src io.ReaderAt, r target.Range, at api
 var hole [pieceBytes]byte
 
 // scanWindow starts the scan of [start, start+n) in g.
-func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderAt, start, n int64, have []uint64, visit visitor) (err error) {
+func (d *Disk) scanWindow(ctx context.Context, g *errgroup.Group, src io.ReaderAt, start, n int64, at api.RoundDiskName, visit visitor) (err error) {
 	data := []target.Range{{Off: start, Len: n}}
 	if h, ok := src.(Holes); ok {
 		if data, err = h.Data(ctx, start, n); err != nil {
 			return fmt.Errorf("listing the data of disk %s at %d: %w", d.Name, start, err)
 		}
 	}
+	batch := n
+	if _, local := d.target.(LocalTarget); local {
+		batch = localHashBytes
+	}
+	var have []uint64 // from off on
 	for off := start; off < start+n && ctx.Err() == nil; off += pieceBytes {
+		if len(have) == 0 {
+			if have, err = d.target.RoundHashes(ctx, at, off, min(batch, start+n-off)); err != nil {
+				return err
+			}
+		}
 		size := min(pieceBytes, start+n-off)
-		hashes := have[(off-start)/ChunkBytes : chunks(off-start+size)]
+		hashes := have[:chunks(size)]
+		have = have[len(hashes):]
 		for len(data) > 0 && data[0].End() <= off {
 			data = data[1:]
 		}

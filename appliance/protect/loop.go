@@ -22,6 +22,14 @@ var ErrEnded = errors.New("protection has ended")
 // errPaused interrupts a round for a pause.
 var errPaused = errors.New("protection was paused")
 
+// errPostponed means that a round has not begun, because of Machine.MayRestart.
+var errPostponed = errors.New("the machine may be restarting")
+
+// restartGrace returns how long such a round is postponed.
+func restartGrace(orders api.ProtectorOrders) time.Duration {
+	return min(4*interval(orders), 2*time.Minute)
+}
+
 // Options configure Run.
 type Options struct {
 	Machine string
@@ -55,6 +63,8 @@ type loop struct {
 	Options
 	changed chan struct{} // signalled when the orders have changed
 
+	stopped time.Time // since when Machine.MayRestart is set; used only by the goroutine that runs the rounds
+
 	mu       sync.Mutex
 	orders   api.ProtectorOrders // zero until the first reply
 	round    *Round              // nil between rounds
@@ -72,6 +82,7 @@ type schedule struct {
 	delay    time.Duration // before retryAt
 	tried    string        // the request of the latest round
 	pause    string        // in the latest orders
+	compare  bool          // likewise
 	quiesced bool          // the machine may be stopped
 }
 
@@ -88,6 +99,10 @@ func (l *loop) run(ctx context.Context) error {
 		if orders.Pause != s.pause { // neither a pause nor its end waits for the retry of an earlier step
 			s.pause, s.retryAt = orders.Pause, time.Time{}
 		}
+		if orders.Compare && !s.compare {
+			s.began = time.Time{}
+		}
+		s.compare = orders.Compare
 		step, due := l.next(&s, orders)
 		if wait := time.Until(due); wait > 0 {
 			select {
@@ -105,6 +120,10 @@ func (l *loop) run(ctx context.Context) error {
 			break
 		}
 		if errors.Is(err, errPaused) {
+			continue
+		}
+		if errors.Is(err, errPostponed) {
+			s.retryAt = time.Now().Add(restartGrace(orders) / 8)
 			continue
 		}
 		if l.setFailure(err, s.tried); err == nil {
@@ -218,6 +237,11 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	l.mu.Lock()
 	l.warnings = m.Warnings
 	l.mu.Unlock()
+	if !m.MayRestart {
+		l.stopped = time.Time{}
+	} else if l.stopped = cmp.Or(l.stopped, time.Now()); orders.Request == "" && time.Since(l.stopped) < restartGrace(orders) {
+		return errPostponed
+	}
 	begin := api.RoundBegin{Identity: m.Identity, Disks: m.Disks, Request: orders.Request}
 	if orders.Protocol >= api.RoundProtocol {
 		begin.Allocated = m.Allocated
@@ -227,7 +251,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		return cmp.Or(context.Cause(copying), err)
 	}
 	r := NewRound(l.Target, l.Machine, begun)
-	r.Last = orders.Quiesce
+	r.Last, r.spareUntil = orders.Quiesce, time.Now().Add(interval(orders)*3/4)
 	l.setRound(r, cancel)
 	result, err := l.copy(copying, r)
 	difference := r.difference.Load()
@@ -331,6 +355,9 @@ func (l *loop) setOrders(orders api.ProtectorOrders) {
 	l.mu.Lock()
 	changed := orders != l.orders
 	l.orders = orders
+	if l.round != nil && orders.Request != "" {
+		l.round.awaited.Store(true)
+	}
 	l.mu.Unlock()
 	if orders.Stop != "" {
 		l.interrupt(fmt.Errorf("machine %s was %s", l.Machine, orders.Stop))

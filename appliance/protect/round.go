@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target"
@@ -22,6 +23,11 @@ type Round struct {
 	hasChecks   bool                                // the gateway knows checks
 	difference  atomic.Pointer[api.RoundDifference] // found by a check
 	done, total atomic.Int64
+	queued      atomic.Int64
+
+	hurried    atomic.Bool
+	spareUntil time.Time   // when background checks end
+	awaited    atomic.Bool // a request is waiting for the next round
 
 	mu      sync.Mutex
 	compare string
@@ -33,8 +39,9 @@ type Disk struct {
 	api.RoundDisk
 	Lost []target.Range // whole chunks that the gateway cannot read; the source sends them like changes
 
-	check   target.Range
-	checked atomic.Int64 // bytes from the start of check, or Size after a comparison of the whole disk
+	check      target.Range
+	background bool         // see api.RoundCheck
+	checked    atomic.Int64 // bytes from the start of check, or Size after a comparison of the whole disk
 
 	round  *Round
 	target Target
@@ -49,7 +56,7 @@ func NewRound(t Target, machine string, begun api.Round) *Round {
 	}
 	for i, c := range begun.Checks[:min(len(begun.Checks), len(r.Disks))] {
 		d := r.Disks[i]
-		d.check = target.Range{Off: c.Range.Off, Len: c.Range.Len}
+		d.check, d.background = target.Range{Off: c.Range.Off, Len: c.Range.Len}, c.Background
 		for _, lost := range c.Lost {
 			d.Lost = append(d.Lost, target.Range{Off: lost.Off, Len: lost.Len})
 		}
@@ -62,6 +69,15 @@ func (r *Round) Expect(n int64) { r.total.Add(n) }
 
 // Advance records that n more bytes were read. Disk.Compare and Disk.Send call it themselves.
 func (r *Round) Advance(n int64) { r.done.Add(n) }
+
+// Queued records that the round waits while another machine has its turn.
+func (r *Round) Queued() { r.queued.Add(1) }
+
+// Hurry records that the machine is down until the round ends. The round then leaves out the checks that a later one can do.
+func (r *Round) Hurry() { r.hurried.Store(true) }
+
+// Urgent reports whether the machine is waiting for the round, which must then not be throttled.
+func (r *Round) Urgent() bool { return r.Last || r.hurried.Load() }
 
 // Comparing gives the operator the reason why whole disks are read, such as "the VM was restarted". The first reason is kept.
 func (r *Round) Comparing(reason string) {
@@ -84,6 +100,7 @@ func (r *Round) progress(in *api.ProtectorReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	in.Round, in.Done, in.Total, in.Compare, in.Waiting = r.ID, r.done.Load(), r.total.Load(), r.compare, r.waiting
+	in.Queued = r.queued.Load()
 	in.Checked = r.hasChecks && !slices.ContainsFunc(r.Disks, func(d *Disk) bool { return d.Unchecked().Len > 0 })
 }
 

@@ -50,6 +50,10 @@ type Machine struct {
 	Warnings []string // problems that need attention; each raises an alert for as long as it is listed
 
 	Allocated int64 // a lower bound of the bytes of data on all disks
+
+	// MayRestart says that the machine has stopped, and that its disks need a full read, which a start would make useless. Unless
+	// it was requested, the round then waits a little for that start.
+	MayRestart bool
 }
 
 // Result describes the state that Copy has written.

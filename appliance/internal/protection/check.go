@@ -34,7 +34,7 @@ func (m *machine) pace() pace {
 	return p
 }
 
-// planCheck says what r must read of a disk besides its changes.
+// planCheck says what r must read of a disk besides its changes. mu must be locked.
 func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 	if d.Since == "" {
 		return api.RoundCheck{}
@@ -46,6 +46,10 @@ func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 		out.Range = have.due(r.began, m.pace())
 		if slices.ContainsFunc(r.serves, func(q *request) bool { return q.kind == lastRound }) {
 			out.Range = api.Range{} // a slice would prolong the outage
+		} else if have.Urgent && m.pointFirst {
+			out.Range = api.Range{}
+		} else if have.Urgent && len(r.serves) == 0 {
+			out.Range, out.Background = api.Range{Off: have.Next, Len: d.Size - have.Next}, true
 		}
 	}
 	return out

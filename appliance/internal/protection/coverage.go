@@ -21,6 +21,8 @@ type coverage struct {
 	Next   int64      `json:"next"`  // offset of the next slice
 	Paced  time.Time  `json:"paced"` // the slices that were due up to this time have been checked
 	Spans  []span     `json:"spans"` // the whole volume, from Next around to Next, and so oldest first
+
+	Urgent bool `json:"urgent,omitempty"` // the rest of this pass is checked in the background, without pacing
 }
 
 // span is a part of a volume that was compared at a time or later.
@@ -82,7 +84,7 @@ func (c coverage) advance(n int64, at time.Time, p pace) coverage {
 		spans = append(spans, span{n, at})
 	}
 	backlog := min(at.Sub(c.Paced), p.rotation()) - time.Duration(float64(p.rotation())*float64(n)/float64(size))
-	return coverage{Volume: c.Volume, Next: (c.Next + n) % size, Paced: at.Add(-max(backlog, 0)), Spans: spans}
+	return coverage{Volume: c.Volume, Next: (c.Next + n) % size, Paced: at.Add(-max(backlog, 0)), Spans: spans, Urgent: c.Urgent && c.Next+n < size}
 }
 
 // alignChunk rounds n up to whole chunks.

@@ -61,6 +61,8 @@ type machine struct {
 	standby  error               // why a standby disk could not be added
 	invalid  error               // why the machine's latest definition was not stored
 
+	pointFirst bool // no round was sealed since compareSoon, and the next one must not wait for a check
+
 	copyWarnings []string // of the latest definition
 
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/target/stall"
 )
 
 const (
@@ -120,7 +121,8 @@ func (m *machine) orders() (api.ProtectorOrders, <-chan struct{}) {
 	if n := len(m.requests); n > 0 {
 		out.Request = m.requests[n-1].id
 	}
-	out.Version = fmt.Sprintf("%g/%t/%s/%s/%s", out.Every, out.Quiesce, out.Stop, out.Request, out.Pause)
+	out.Compare = !m.pointFirst && m.checks.Load().comparingSoon()
+	out.Version = fmt.Sprintf("%g/%t/%s/%s/%s/%t", out.Every, out.Quiesce, out.Stop, out.Request, out.Pause, out.Compare)
 	return out, m.changed
 }
 
@@ -165,7 +167,7 @@ func (m *machine) release() {
 	m.notifyLocked()
 }
 
-// await requests a round, and returns with a hold once it is sealed.
+// await requests a round, and returns with a hold once it is sealed. It reports the progress of the rounds to package stall.
 func (m *machine) await(ctx context.Context, q *request) error {
 	if err := m.checkAccepting(); err != nil {
 		return err
@@ -177,12 +179,17 @@ func (m *machine) await(ctx context.Context, q *request) error {
 	m.mu.Unlock()
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
+	var seen api.ProtectorReport
 	for {
 		if q.kind == checkRound {
 			m.followCheck(q)
 		}
 		err := m.checkAccepting()
 		m.mu.Lock()
+		if advanced(seen, m.report) {
+			stall.Progress(ctx)
+		}
+		seen = m.report
 		if err == nil && ctx.Err() != nil {
 			err = apierr.Timeout(ctx, "machine "+m.name+" has not finished its round")
 		} else if err == nil && m.offlineLocked() {

@@ -202,15 +202,14 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 		return nil, err
 	}
 	out := make([]uint64, (n+protect.ChunkBytes-1)/protect.ChunkBytes)
-	var buf []byte
+	buf := readBuffers.Get().(*[readStep]byte)
+	defer readBuffers.Put(buf)
 	for next, end := off, off+n; next < end && err == nil; {
 		err = cmp.Or(ctx.Err(), m.use(at, off, n, func(r *round, v *intercept.Volume) error {
 			if next = v.DataFrom(next, end); next == end {
 				return nil
 			}
-			if next -= next % protect.ChunkBytes; buf == nil {
-				buf = make([]byte, readStep)
-			}
+			next -= next % protect.ChunkBytes
 			for chunk := range slices.Chunk(buf[:min(readStep, end-next)], protect.ChunkBytes) {
 				hash, damaged := m.chunkHash(v, chunk, next)
 				if at.Check && damaged {
@@ -323,7 +322,7 @@ func (m *machine) seal(id string, in api.RoundSeal) (api.SealedRound, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.aborted, m.report.Error, m.report.Waiting = "", "", ""
-	m.shutOff, m.doubt = in.ShutOff, in.Doubt
+	m.shutOff, m.doubt, m.pointFirst = in.ShutOff, in.Doubt, false
 	for _, q := range r.serves {
 		if m.requestLocked(q.id) >= 0 {
 			q.neglected = slices.ContainsFunc(neglected, func(disk string) bool { return slices.Contains(q.check, r.volumes[disk]) })
@@ -399,8 +398,12 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if err != nil {
 		return api.SealedRound{}, err
 	}
+	pending := m.checks.Load().comparingSoon()
 	if err := m.noteCheckedLocked(r, in.Checked); err != nil { // the round is a point all the same
 		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "error", err)
+	}
+	if pending && !m.checks.Load().comparingSoon() {
+		m.reportComparedSoon(sealed.Compare)
 	}
 	for _, disk := range removed {
 		m.sys.Event("warning", "machine.disk_removed", m.removedText(disk))

@@ -122,7 +122,8 @@ func (m *machine) describeSource() api.Protection {
 		report.Done, report.Total, report.Compare, report.Waiting = 0, 0, "", ""
 	}
 	if o := m.round; o != nil {
-		out.Round = &api.RoundProgress{ID: o.id, Began: o.began, Done: report.Done, Total: report.Total, Written: o.written.Load(), Compare: report.Compare}
+		out.Round = &api.RoundProgress{ID: o.id, Began: o.began, Done: report.Done, Total: report.Total, Written: o.written.Load(), Compare: report.Compare,
+			Left: secondsLeft(report, now.Sub(o.began))}
 	}
 	if ended == "" {
 		out.Warnings = slices.Clone(report.Warnings)

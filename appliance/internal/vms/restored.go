@@ -104,13 +104,18 @@ type saving struct {
 	last api.MachineDefinition
 }
 
-// sourceFor returns the source of a protector. save is nil except for the rounds of BeginSave.
-func (s *Service) sourceFor(ctx context.Context, machine string, r record, save *saving) protect.Source {
+// newSource returns the VM of a protector. save is nil except for the rounds of BeginSave.
+func (s *Service) newSource(machine string, r record, save *saving) *vm.Source {
 	if save != nil {
 		r.Exclude = slices.Concat(r.Exclude, save.lost)
 	}
 	source := vm.NewSource(machine, r.Config, s.proc.Files, s.dir(machine), s.proc.Log)
 	source.HoldBackParts = func(ctx context.Context) bool { return s.holdBackParts(ctx, machine) }
+	return source
+}
+
+// sourceFor adapts the result of newSource to the state of its machine.
+func (s *Service) sourceFor(ctx context.Context, source *vm.Source, machine string, r record, save *saving) protect.Source {
 	_ = source.Tidy(ctx) // the first round repeats it and reports the error
 	switch {
 	case save != nil:
@@ -130,6 +135,7 @@ type savingSource struct {
 
 // Copy implements protect.Source. Without the lost disks in the definition, a failover during the restore would leave them out.
 func (s savingSource) Copy(ctx context.Context, r *protect.Round) (protect.Result, error) {
+	r.Hurry()
 	result, err := s.Source.Copy(ctx, r)
 	for i, d := range s.last.Disks {
 		lost := slices.ContainsFunc(s.lost, func(disk string) bool { return api.MachineVolume(s.machine, disk) == d.Volume })

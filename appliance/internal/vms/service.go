@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -20,6 +21,8 @@ import (
 type Protections interface {
 	protect.Target
 	CheckSettings(in api.ProtectionStart) error
+	CompareSoon(machine string) error
+	RoundsAt(machine string, end uint64) (map[string]string, error)
 	EndedBeforeRestore(home *group.Home) bool
 	InheritSuspect(ctx context.Context, machine string) error
 	InheritStandby(machine string, in api.ProtectionStandby) error
@@ -67,6 +70,7 @@ type Service struct {
 // protector is the goroutine that copies one VM.
 type protector struct {
 	record
+	source *vm.Source
 	cancel context.CancelFunc
 	done   chan struct{}
 }
@@ -134,14 +138,17 @@ func (s *Service) run(machine string, r record) { s.runSaving(machine, r, nil) }
 // runSaving is like run, and passes save to sourceFor.
 func (s *Service) runSaving(machine string, r record, save *saving) {
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &protector{record: r, cancel: cancel, done: make(chan struct{})}
+	p := &protector{record: r, source: s.newSource(machine, r, save), cancel: cancel, done: make(chan struct{})}
 	s.protectors[machine] = p
 	go func() {
 		defer s.scheduleScan()
 		defer close(p.done)
+		var watcher sync.WaitGroup
+		watcher.Go(func() { p.source.WatchStarts(ctx) })
+		defer watcher.Wait()
 		defer cancel()
 		defer s.scratch.begin(p)()
-		err := protect.Run(ctx, protect.Options{Machine: machine, Source: s.sourceFor(ctx, machine, r, save), Target: s.protections, Logger: s.proc.Log})
+		err := protect.Run(ctx, protect.Options{Machine: machine, Source: s.sourceFor(ctx, p.source, machine, r, save), Target: s.protections, Logger: s.proc.Log})
 		if !errors.Is(err, protect.ErrEnded) || s.outlivesProtector(machine) {
 			return
 		}

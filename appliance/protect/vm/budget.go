@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -11,43 +12,57 @@ import (
 // The backup jobs of all VMs share these slots, which bound the scratch space and the reads on the host. Rounds that need many jobs may
 // use only some of them, so that first copies do not hold up the rounds of the other VMs.
 var (
-	jobSlots     = make(chan struct{}, 6)
-	longJobSlots = make(chan struct{}, 3)
+	jobSlots = make(chan struct{}, 6)
+	longJobs = &turnQueue{free: 3}
 )
 
-// awaitTurn waits until the next job may begin. A VM that is paused for a cutover needs no slot.
+// awaitTurn waits until the next job may begin. A round for which the VM waits needs no slot.
 func (l *liveRound) awaitTurn(ctx context.Context) (end func(), err error) {
-	if err := drain(ctx, l.round, l.checkSameVM); err != nil || l.round.Last {
+	if err := drain(ctx, l.round, l.checkSameVM); err != nil || l.round.Urgent() {
 		return func() {}, err
 	}
-	long := l.jobs > 0
+	var left int64
+	var reason string
 	for i, t := range l.transfers {
-		name, _ := l.source.config.tracking(l.source.described.Disks[i], t.Since)
-		long = long || name == ""
+		d, unread := l.source.described.Disks[i], t.unread.Len
+		if _, untracked := l.source.config.tracking(d, t.tracked); l.jobs == 0 && untracked != "" {
+			unread, reason = t.Size, cmp.Or(reason, t.Reason, untracked)
+		}
+		left += d.dataIn(unread) + t.changed.Len()
 	}
-	if long {
-		return takeSlots(ctx, longJobSlots, jobSlots)
+	if l.jobs == 0 && reason == "" {
+		return takeSlot(ctx, jobSlots, func() {})
 	}
-	return takeSlots(ctx, jobSlots)
+	endLong, err := awaitLongTurn(ctx, l.round, left, reason)
+	if err != nil {
+		return nil, err
+	}
+	return takeSlot(ctx, jobSlots, endLong)
 }
 
-// takeSlots takes a slot of each pool, in the order of arrival.
-func takeSlots(ctx context.Context, pools ...chan struct{}) (release func(), err error) {
-	taken := 0
-	release = func() {
-		for _, p := range pools[:taken] {
-			<-p
-		}
+// dataIn estimates the data in n bytes of the disk.
+func (d disk) dataIn(n int64) int64 { return min(n, cmp.Or(d.Allocated, n)) }
+
+// awaitLongTurn waits until a round that has left bytes to read may continue. reason says why it reads whole disks.
+func awaitLongTurn(ctx context.Context, r *protect.Round, left int64, reason string) (end func(), err error) {
+	return longJobs.take(ctx, left, func() {
+		r.Comparing(reason)
+		r.Queued()
+	})
+}
+
+// takeSlot takes a slot in the order of arrival. It calls done after the release, or after an error.
+func takeSlot(ctx context.Context, slots chan struct{}, done func()) (release func(), err error) {
+	select {
+	case slots <- struct{}{}:
+		return func() {
+			<-slots
+			done()
+		}, nil
+	case <-ctx.Done():
+		done()
+		return nil, ctx.Err()
 	}
-	for ; taken < len(pools); taken++ {
-		select {
-		case pools[taken] <- struct{}{}:
-		case <-ctx.Done():
-			release()
-			return nil, ctx.Err()
-		}
-	}
-	return release, nil
 }
 
 // drainCheck is the time between two inspections of a VM whose round waits for the provider.

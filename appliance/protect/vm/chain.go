@@ -36,7 +36,8 @@ func inspectImage(ctx context.Context, d *disk) error {
 	if d.Opaque != "" {
 		return errors.New(d.Opaque)
 	}
-	d.Stamp = ""
+	d.Stamp, d.Files = "", nil
+	var backing []layer
 	for depth, l := 0, (layer{d.Image, d.Format}); depth < chainMax; depth++ {
 		stamp, mark, err := d.stampFile(l.path) // before the header is read, so that it covers the header
 		if err != nil {
@@ -63,7 +64,8 @@ func inspectImage(ctx context.Context, d *disk) error {
 		if depth < len(d.Backing) && !next.same(d.Backing[depth]) {
 			return fmt.Errorf("its definition and the header of %s name different backing images", l.path)
 		}
-		if next.path == "" {
+		if backing = append(backing, next); next.path == "" {
+			d.Backing = backing
 			return nil
 		}
 		l = next
@@ -105,7 +107,7 @@ func (i imageInfo) dataFiles() (paths []string) {
 
 // stampFile returns a stamp that changes whenever this host may have changed the content of a file or device. The write mark is less
 // sensitive: a reboot or a new owner leaves it unchanged or empty. stampFile fails while a program has the file open for writing.
-// It updates d.Changed and d.OnDevice.
+// It updates d.Files, d.Changed and d.OnDevice.
 func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	if !filepath.IsAbs(path) {
 		return "", "", errors.New("it is not entirely in local files or devices with absolute paths")
@@ -113,7 +115,9 @@ func (d *disk) stampFile(path string) (stamp, writeMark string, err error) {
 	if err := (vfs.OS{}).CheckNoWriter(path); err != nil {
 		return "", "", err
 	}
-	return d.statFile(path)
+	stamp, writeMark, err = d.statFile(path)
+	d.Files = append(d.Files, stampedFile{path, stamp})
+	return stamp, writeMark, err
 }
 
 // statFile is like stampFile, but ignores writers, and needs no right to open the file.

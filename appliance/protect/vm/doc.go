@@ -38,4 +38,11 @@
 // image has changed meanwhile. They are read only if each disk's definition is fully understood (diskxml.go, chain.go), and nothing
 // indicates that the VM has left this host (presence.go). Block devices, which another host may share, are read twice.
 // A disk that only libvirt can open is read while Expose serves it (expose.go, diskserver.go).
+//
+// # A VM that starts
+//
+// While a VM is shut off, its files are watched (knownimage.go). When it starts, each disk gets a bitmap at once. If neither QEMU's
+// counters nor the files show a write after that, the bitmap is named after the stamp of the files (start.go). A round uses it if the copy
+// descends from that stamp: because an earlier round has read the files, because this round was reading them, or because a restore
+// has listed the differences (written.go). In every other case, there is no bitmap of that name, and the disk is compared.
 package vm

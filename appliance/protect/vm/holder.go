@@ -49,7 +49,7 @@ type (
 		Round    string
 		Job      string
 		Disks    []api.SourceDisk
-		Since    []string // for each of inventory.Disks, the sealed round that its copy descends from, or ""
+		Since    []string // for each of inventory.Disks, the sealed round or the start that its copy descends from, or ""
 		Previous string   // the round's previous job, if there is one; the changes since then are wanted instead
 	}
 	snapshot struct {

@@ -114,7 +114,8 @@ type disk struct {
 	Element   *virt.Node     `json:"-"` // in libvirt's definition
 	Socket    string         `json:"-"` // of the DiskServer through which it is read, or ""
 	Opaque    string         `json:"-"` // why only QEMU can read the disk, or ""
-	Backing   []layer        `json:"-"` // as far as the definition names the backing images
+	Backing   []layer        `json:"-"` // as far as the definition names the backing images; after inspectImage, all of them
+	Files     []stampedFile  `json:"-"`
 	Stored    []storedBitmap `json:"-"`
 	Stamp     string         `json:"-"` // of all files of the chain
 	WriteMark string         `json:"-"` // of the active image

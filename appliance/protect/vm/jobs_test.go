@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
-	"github.com/weirstor/weir/target/ratelimit"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -174,15 +173,17 @@ func TestJobsGrowOnlyIfTheGuestOutrunsThem(t *testing.T) {
 
 func TestWhichComparisonsAreThrottled(t *testing.T) {
 	for c, want := range map[struct{ copied, last bool }]bool{{false, false}: false, {true, false}: true, {true, true}: false} {
-		transfer := (&Source{copied: c.copied}).newTransfer(&protect.Round{Last: c.last}, &protect.Disk{})
-		if got := transfer.limiter == scanLimiter; got != want {
+		transfer := (&Source{copied: c.copied}).newTransfers(&protect.Round{Last: c.last, Disks: []*protect.Disk{{}}}, 1)[0]
+		if got := transfer.throttle != nil; got != want {
 			t.Errorf("%+v: throttled is %v", c, got)
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		slow := (&transfer{limiter: ratelimit.New(1)}).throttled(ctx, export{})
+		full := newThrottle()
+		full.inFlight.TryAcquire(shares)
+		slow := (&transfer{throttle: full}).throttled(ctx, export{})
 		if _, err := slow.ReadAt(make([]byte, 512), 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a read beyond the limit returned %v", err)
 		}

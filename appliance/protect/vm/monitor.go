@@ -45,9 +45,17 @@ type (
 		Flags []string `json:"flags"`
 	}
 	blockStats struct {
-		QDev  string      `json:"qdev"`
-		Node  string      `json:"node-name"`
-		Below *blockStats `json:"parent"` // the node that a filter passes writes to, or the file of an image
+		QDev   string       `json:"qdev"`
+		Node   string       `json:"node-name"`
+		Below  *blockStats  `json:"parent"` // the node that a filter passes writes to, or the file of an image
+		Writes *writeCounts `json:"stats"`
+	}
+	writeCounts struct {
+		Writes         int64 `json:"wr_operations"`
+		FailedWrites   int64 `json:"failed_wr_operations"`
+		Discards       int64 `json:"unmap_operations"`
+		FailedDiscards int64 `json:"failed_unmap_operations"`
+		HighestOffset  int64 `json:"wr_highest_offset"` // also of writes that are not the guest's
 	}
 	bitmap struct {
 		Name       string `json:"name"`
@@ -88,6 +96,11 @@ func (b storedBitmap) inUse() bool { return slices.Contains(b.Flags, "in-use") }
 // writesTo reports whether the writes to s pass through a node.
 func (s *blockStats) writesTo(node string) bool {
 	return s != nil && (s.Node == node || s.Below.writesTo(node))
+}
+
+// written reports whether QEMU may have written to s or to a node below it.
+func (s *blockStats) written() bool {
+	return s != nil && (s.Writes == nil || *s.Writes != writeCounts{} || s.Below.written())
 }
 
 // fill copies the properties of a device that has a medium to d.

@@ -47,7 +47,7 @@ func (s *Source) idle(r *protect.Round) bool {
 		return false
 	}
 	for i, d := range inv.images() {
-		name, _ := s.config.tracking(d, r.Disks[i].Since)
+		name, _ := s.config.tracking(d, s.trackedSince(d.Name, r.Disks[i].Since))
 		if name == "" || !slices.ContainsFunc(d.Bitmaps, func(b bitmap) bool { return b.Name == name && b.Dirty != nil && *b.Dirty == 0 }) {
 			return false
 		}
@@ -56,11 +56,8 @@ func (s *Source) idle(r *protect.Round) bool {
 }
 
 // copyRunning copies a running VM. It also returns the VM as the last job found it.
-func (s *Source) copyRunning(ctx context.Context, r *protect.Round) (protect.Result, inventory, error) {
-	l := &liveRound{source: s, round: r, pace: s.pace}
-	for _, d := range r.Disks[:len(s.described.Disks)] {
-		l.transfers = append(l.transfers, s.newTransfer(r, d))
-	}
+func (s *Source) copyRunning(ctx context.Context, r *protect.Round, transfers []*transfer) (protect.Result, inventory, error) {
+	l := &liveRound{source: s, round: r, transfers: transfers, pace: s.pace}
 	// Only the last job needs a freeze. That is usually the first one, and otherwise one that follows when the round has caught up.
 	snap, err := l.runJob(ctx, s.config.Freeze)
 	for freeze := false; err == nil && !l.complete; {
@@ -131,7 +128,7 @@ func (l *liveRound) runJob(ctx context.Context, freeze bool) (snapshot, error) {
 		Round: l.round.ID, Job: jobID(l.round.ID, l.jobs), Previous: l.previous}
 	request.Config.Freeze = freeze
 	for _, t := range l.transfers {
-		request.Since = append(request.Since, t.Since)
+		request.Since = append(request.Since, t.tracked)
 	}
 	if _, err := s.parts.rereadTPM(); err != nil {
 		return snapshot{}, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/appliance/protect"
@@ -24,8 +25,13 @@ type Source struct {
 	state   state
 	pace    pace
 	images  imageReader
+	log     *slog.Logger
+
+	starts   startTracker
+	restored atomic.Pointer[map[string]baseline] // by disk, from NoteWritten
 
 	copied      bool      // the first copy is known to be complete
+	ran         bool      // the VM was running in the latest round that has begun
 	tidy        bool      // no round has left anything behind
 	described   inventory // by the latest Describe
 	parts       parts     // from that until the end of Copy
@@ -41,7 +47,8 @@ func NewSource(machine string, c Config, files durable.Files, dir string, log *s
 		log.Warn("the state of a protected VM is lost; if the VM is shut off, rounds may fail until it runs", "machine", machine, "reason", err)
 		st = state{Seen: seenLeaving}
 	}
-	return &Source{machine: machine, config: c, files: files, dir: dir, state: st, pace: defaultPace}
+	return &Source{machine: machine, config: c, files: files, dir: dir, state: st, pace: defaultPace, log: log,
+		starts: startTracker{armed: make(chan struct{}, 1)}}
 }
 
 // Check returns the identity of a VM, or why it cannot be protected. It changes nothing.
@@ -131,7 +138,12 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 		return protect.Machine{}, err
 	}
 	s.describedAt = time.Now()
+	mayStart := len(s.starts.images()) > 0
 	inv, err := s.locate(ctx)
+	if err == nil && inv.Running && mayStart {
+		_ = s.TrackStart(ctx) // the round reads the disks that get no bitmap
+		inv, err = s.locate(ctx)
+	}
 	if err == nil && s.identify(ctx, inv) {
 		inv, err = s.locate(ctx)
 	}
@@ -143,6 +155,11 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	var leftOut []string
 	s.parts, leftOut = s.readParts(ctx, inv)
 	m := protect.Machine{Identity: inv.Identity, Disks: append(inv.sourceDisks(), s.parts.disks()...), Warnings: slices.Concat(warnings, inv.Warnings, leftOut, s.identities.warnings(s.config))}
+	if !inv.Running {
+		provable := slices.DeleteFunc(slices.Clone(inv.Disks), func(d disk) bool { return !d.showsAllChanges() })
+		_ = s.starts.expect(provable) // a disk that cannot be watched is read again after the start
+		m.MayRestart = s.ran && len(provable) < len(inv.Disks)
+	}
 	if !s.copied {
 		m.Allocated = inv.allocated()
 	}
@@ -171,14 +188,19 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	s.copied = s.copied || slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return d.Since != "" })
 	defer func() { s.parts = parts{} }() // the firmware takes megabytes
 	inv := s.described
-	r.MaySkip = r.MaySkip && s.parts.unchanged(ctx, r)
+	s.ran = inv.Running
+	restored := slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return s.baselineOf(d.Name, d.Since).restored })
+	r.MaySkip = r.MaySkip && !restored && s.parts.unchanged(ctx, r)
 	switch {
 	case inv.Running && s.idle(r):
 		result = protect.Result{Moment: s.describedAt, Skipped: true}
 	case inv.Running:
-		result, inv, err = s.copyRunning(ctx, r)
+		result, inv, err = s.copyRunning(ctx, r, s.newTransfers(r, len(inv.Disks)))
 	default:
-		result, err = s.copyStopped(ctx, r)
+		transfers := s.newTransfers(r, len(inv.images()))
+		if result, err = s.copyStopped(ctx, r, transfers); errors.Is(err, errChanged) && s.continuesRunning(ctx, r, transfers) {
+			result, inv, err = s.copyRunning(ctx, r, transfers[:len(inv.Disks)])
+		}
 	}
 	if err == nil && !result.Skipped {
 		err = s.parts.send(ctx, r)
@@ -219,6 +241,7 @@ func (s *Source) Release(ctx context.Context) error {
 
 // Remove implements protect.Source. A VM that was paused for a cutover stays paused.
 func (s *Source) Remove(ctx context.Context) error {
+	_ = s.starts.expect(nil) // no start may add a bitmap from here on
 	untidy := s.Tidy(ctx)
 	if untidy != nil && !errors.Is(untidy, errFrozen) {
 		return untidy

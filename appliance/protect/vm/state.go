@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
@@ -38,12 +37,12 @@ type offlineRead struct {
 	Stamp   string `json:"stamp"`             // of all files of the chain
 }
 
-// base returns the last sealed round of d's copy. It has no stamp if the VM was running.
-func (s state) base(d *protect.Disk) offlineRead {
-	if i := slices.IndexFunc(s.Offline, func(o offlineRead) bool { return o.Round == d.Since && o.Disk == d.Name }); i >= 0 {
+// base returns the last sealed round of a disk's copy. It has no stamp if the VM was running.
+func (s state) base(disk, round string) offlineRead {
+	if i := slices.IndexFunc(s.Offline, func(o offlineRead) bool { return o.Round == round && o.Disk == disk }); i >= 0 {
 		return s.Offline[i]
 	}
-	return offlineRead{Round: d.Since, Disk: d.Name}
+	return offlineRead{Round: round, Disk: disk}
 }
 
 func stateFile(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, "state.json")) }

@@ -7,34 +7,44 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // copyStopped copies a VM that is shut off from its images. The moment is that of their last change: unchanged images do not show
 // that the VM has not run elsewhere since.
-func (s *Source) copyStopped(ctx context.Context, r *protect.Round) (protect.Result, error) {
+func (s *Source) copyStopped(ctx context.Context, r *protect.Round, transfers []*transfer) (protect.Result, error) {
 	inv := s.described
 	var moment time.Time
-	var transfers []*transfer
 	updated := false
 	var reads []offlineRead
 	for i, image := range inv.images() {
-		t, base := s.newTransfer(r, r.Disks[i]), s.state.base(r.Disks[i])
+		t, base := transfers[i], s.baselineOf(r.Disks[i].Name, r.Disks[i].Since)
 		switch {
-		case base.Stamp == "" || t.Since == "":
+		case base.stamp == "":
 			t.compareAll("the VM was shut off, which ends its dirty bitmaps")
-		case base.Stamp != image.Stamp:
+		case base.stamp != image.Stamp:
 			t.compareAll(fmt.Sprintf("a file of disk %s may have changed while the VM was shut off", t.Name))
 		}
-		transfers, moment = append(transfers, t), later(moment, image.Changed)
+		t.tracked, moment = startID(image.Stamp), later(moment, image.Changed)
 		updated = updated || t.unread.Len > 0 || len(t.changed) > 0
-		if err := s.readImage(ctx, t, image, phases(s.checkUnchanged)); err != nil {
+		// The base is needed again if this round is not sealed.
+		reads = append(reads, s.state.base(t.Name, t.Since), offlineRead{Round: r.ID, Disk: t.Name, Stamp: image.Stamp})
+	}
+	known := s.starts.images()
+	for i, image := range inv.images() {
+		t, work := transfers[i], phases(s.checkUnchanged)
+		if k := known[t.Name]; k != nil {
+			work = k.confirming(work)
+		} else {
+			t.tracked = ""
+		}
+		if err := s.readImage(ctx, t, image, work); err != nil {
 			return protect.Result{}, err
 		}
-		// The base is needed again if this round is not sealed.
-		reads = append(reads, base, offlineRead{Round: r.ID, Disk: t.Name, Stamp: image.Stamp})
 	}
 	for i, image := range inv.images() {
 		if updated && image.OnDevice {
@@ -51,6 +61,45 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round) (protect.Res
 		return result, nil
 	}
 	return result, s.update(func(st *state) { st.Offline = reads })
+}
+
+// confirming returns phases whose steps count only if the image is unchanged afterwards. The work that they have done is therefore still
+// valid when the VM has started.
+func (k *knownImage) confirming(work []phase) (out []phase) {
+	for _, p := range work {
+		var changes ranges.Set // before the first step
+		out = append(out, phase{p.due, func(t *transfer, ctx context.Context, e export, n int64) error {
+			if changes == nil {
+				changes = slices.Clone(t.changed)
+			}
+			unread := t.unread
+			if err := p.step(t, ctx, e, n); !k.changed() {
+				return err
+			}
+			t.round.Expect(unread.Len - t.unread.Len)
+			t.unread = unread
+			t.addChanges(changes)
+			return errChanged
+		}})
+	}
+	return out
+}
+
+// continuesRunning describes the VM again, and reports whether it has started with a bitmap that lets the round keep its work.
+func (s *Source) continuesRunning(ctx context.Context, r *protect.Round, transfers []*transfer) bool {
+	if r.Urgent() {
+		return false
+	}
+	m, err := s.Describe(ctx)
+	if err != nil || !s.described.Running || !slices.EqualFunc(m.Disks, r.Disks, func(a api.SourceDisk, b *protect.Disk) bool { return a == b.SourceDisk }) {
+		return false
+	}
+	for i, d := range s.described.Disks {
+		if name, _ := s.config.tracking(d, transfers[i].tracked); name != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // readAgain returns an error unless a disk equals its complete copy. Another host may write to a shared device without any trace on
@@ -80,7 +129,7 @@ func (s *Source) readImage(ctx context.Context, t *transfer, image disk, work []
 				if err := drain(ctx, t.round, s.checkUnchanged); err != nil {
 					return err
 				}
-				if err = p.run(ctx, t, e, stepMax, time.Now().Add(s.pace.jobTime)); err == nil && p.due(t) {
+				if err = s.runTurn(ctx, p, t, image, e); err == nil && p.due(t) {
 					err = s.checkUnchanged(ctx)
 				}
 			}
@@ -88,6 +137,18 @@ func (s *Source) readImage(ctx context.Context, t *transfer, image disk, work []
 		return err
 	}
 	return serveImage(ctx, image, func(at client.Place) error { return withExport(ctx, t.Disk, at, read) })
+}
+
+// runTurn works for the time of a job. A comparison of more than one step takes turns with the long rounds of other VMs.
+func (s *Source) runTurn(ctx context.Context, p phase, t *transfer, image disk, e export) error {
+	if left := image.dataIn(t.unread.Len); left > stepMax && !t.round.Urgent() {
+		end, err := awaitLongTurn(ctx, t.round, left, cmp.Or(t.Reason, t.reason))
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
+	return p.run(ctx, t, e, s.pace.step, time.Now().Add(s.pace.jobTime))
 }
 
 // checkUnchanged returns an error unless the VM is still shut off, and its images are as they were described.

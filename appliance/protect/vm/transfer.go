@@ -2,37 +2,38 @@ package vm
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/ranges"
-	"github.com/weirstor/weir/target/ratelimit"
 )
-
-// scanLimiter limits the comparisons and checks of all VMs together, because they all begin one after the host has rebooted.
-var scanLimiter = ratelimit.New(256 << 20)
 
 // transfer is the work that a round has left on one disk. Outside unread and changed, the copy equals the disk as of the latest job.
 // The work is done in steps, and a step that fails can be repeated.
 type transfer struct {
 	*protect.Disk
-	round   *protect.Round
-	limiter ratelimit.Limiter
+	round    *protect.Round
+	throttle *throttle // of comparisons and checks, or nil
+	tracked  string    // names the bitmap with the changes that the work lacks, until the first job
 
 	unread  target.Range // the end of the disk, which must be compared
 	reason  string       // for the comparison
 	changed ranges.Set   // must be sent
 }
 
-// newTransfer begins the work on a disk. Neither a first copy nor a cutover, during which the VM waits, is throttled.
-func (s *Source) newTransfer(r *protect.Round, d *protect.Disk) *transfer {
-	t := &transfer{Disk: d, round: r, unread: target.Range{Off: d.Size}}
-	if s.copied && !r.Last {
-		t.limiter = scanLimiter
+// newTransfers begins the work on the first n disks. Neither a first copy nor a round for which the VM waits is throttled.
+func (s *Source) newTransfers(r *protect.Round, n int) (list []*transfer) {
+	for _, d := range r.Disks[:n] {
+		t := &transfer{Disk: d, round: r, tracked: s.trackedSince(d.Name, d.Since), unread: target.Range{Off: d.Size}}
+		if s.copied && !r.Urgent() {
+			t.throttle = newThrottle()
+		}
+		t.addChanges(ranges.Union(d.Lost, s.baselineOf(d.Name, d.Since).changed))
+		list = append(list, t)
 	}
-	t.addChanges(ranges.Union(d.Lost))
-	return t
+	return list
 }
 
 // compareAll starts the comparison of the whole disk, or starts it again.
@@ -124,19 +125,9 @@ func (t *transfer) send(ctx context.Context, e export, n int64) (err error) {
 	return nil
 }
 
-// throttledExport waits before each read. Holes cost nothing.
-type throttledExport struct {
-	export
-	wait func(n int64) error
-}
-
-func (t *transfer) throttled(ctx context.Context, e export) throttledExport {
-	return throttledExport{e, func(n int64) error { return t.limiter.Wait(ctx, n) }}
-}
-
-func (e throttledExport) ReadAt(p []byte, off int64) (int, error) {
-	if err := e.wait(int64(len(p))); err != nil {
-		return 0, err
+func (t *transfer) throttled(ctx context.Context, e export) io.ReaderAt {
+	if t.throttle == nil {
+		return e
 	}
-	return e.export.ReadAt(p, off)
+	return throttledExport{e, func(read func() error) error { return t.throttle.do(ctx, read) }}
 }

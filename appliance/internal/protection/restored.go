@@ -1,0 +1,66 @@
+package protection
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/weirstor/weir/target/shell"
+)
+
+// RoundsAt returns, by disk, the sealed round that its copy descends from. It fails unless the copies show exactly the point that ends at end.
+func (s *Service) RoundsAt(name string, end uint64) (map[string]string, error) {
+	m, err := s.find(name)
+	if err != nil {
+		return nil, err
+	}
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	r := m.stored.Load()
+	if r.Last == nil || end < r.Last.End || end > uint64(m.path.LastSeq()) || m.path.RoundOpen() { // a snapshot's name may follow its round
+		return nil, fmt.Errorf("the copy of machine %s has changed since point %d", name, end)
+	}
+	since := map[string]string{}
+	for _, d := range r.Disks {
+		since[d.Name] = d.Since
+	}
+	return since, nil
+}
+
+// CompareSoon has the rounds after the next one check all of a machine's disks in their spare time. The request survives a restart.
+func (s *Service) CompareSoon(name string) error {
+	m, err := s.find(name)
+	if err != nil {
+		return err
+	}
+	return m.compareSoon()
+}
+
+func (m *machine) compareSoon() error {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	m.mu.Lock()
+	m.pointFirst = true
+	m.mu.Unlock()
+	return m.changeChecksLocked(func(c *checkRecord) { // a disk without coverage is checked in full anyway
+		c.Coverage = slices.Clone(c.Coverage)
+		for i, have := range c.Coverage {
+			c.Coverage[i] = coverage{Volume: have.Volume, Paced: have.Paced, Spans: []span{{have.size(), have.Spans[0].At}}, Urgent: true}
+		}
+	})
+}
+
+// comparingSoon reports whether the comparison of CompareSoon is incomplete.
+func (c *checkRecord) comparingSoon() bool {
+	return slices.ContainsFunc(c.Coverage, func(have coverage) bool { return have.Urgent })
+}
+
+// reportComparedSoon logs the end of that comparison. fullRead is the reason why its last round has read whole disks, or "".
+func (m *machine) reportComparedSoon(fullRead string) {
+	if fullRead == "" {
+		m.sys.Event("info", "machine.compared", "machine "+m.name+" was compared with its copy after its restore, and they are equal")
+		return
+	}
+	m.sys.Event("warning", "machine.compared", fmt.Sprintf("machine %s lost its change tracking before the comparison after its restore was complete. Its copy "+
+		"is correct, but the restore may have left blocks that another program had written to its images. If that is possible, restore it again with a full "+
+		"comparison; see: %s", m.name, shell.Join("weir", "restore", "--help")))
+}
