@@ -89,14 +89,36 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 
 // writeLocked adds or replaces the given records, first on stable storage and then in memory.
 func (t *Table) writeLocked(records map[ident.UUID]record) error {
-	next := maps.Clone(t.mu.records)
+	next := make(map[ident.UUID]record)
+	for key := range t.mu.inRulesFile {
+		next[key] = t.mu.records[key]
+	}
 	maps.Copy(next, records)
-	if err := t.save(next); err != nil {
+	if err := t.save(rulesIn(t.dir), next); err != nil {
 		return err
 	}
-	t.mu.records = next
-	t.wakeLocked()
+	t.addRulesLocked(records)
 	return nil
+}
+
+// addRulesLocked is addLocked for records of the rules file.
+func (t *Table) addRulesLocked(records map[ident.UUID]record) {
+	for key := range records {
+		t.mu.inRulesFile[key] = true
+	}
+	t.addLocked(records)
+}
+
+// addLocked puts stored records into effect.
+func (t *Table) addLocked(records map[ident.UUID]record) {
+	for key, rec := range records {
+		group := rec.from.Group
+		if t.mu.ofGroup[group] == nil {
+			t.mu.ofGroup[group] = make(map[ident.UUID]bool)
+		}
+		t.mu.records[key], t.mu.ofGroup[group][key] = rec, true
+	}
+	t.wakeLocked()
 }
 
 // disconnectLocked disconnects the sessions whose access, read-only mode or CHAP secret is changed by r, and returns their

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
@@ -32,10 +31,11 @@ type origin struct {
 // which it has no rules is open and shared, because it may hold a cluster file system.
 func OpenCopy(files durable.Files, dir string) (*Table, error) {
 	t, err := openTable(files, dir, recordfile.File.Read, recordfile.File.WritePlain) // a node can go back to release 0.2.0
-	if err == nil {
-		t.unset.Sharing = true
+	if err != nil {
+		return nil, err
 	}
-	return t, err
+	t.unset.Sharing = true
+	return t, t.loadDefaults()
 }
 
 // Key returns the ID of a volume in a node's table. It includes the group, because gateways choose volume IDs and one
@@ -64,7 +64,7 @@ func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []V
 	t.mu.Lock()
 	news, err := t.newsLocked(group, gateway, volumes)
 	if err == nil && len(news) > 0 {
-		err = t.writeLocked(news)
+		err = t.writeCopiesLocked(group, news)
 	}
 	if err != nil {
 		t.mu.Unlock()
@@ -79,13 +79,18 @@ func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []V
 	return changed, t.waitForEnd(ctx, cut)
 }
 
-func (t *Table) newsLocked(group, gateway ident.UUID, volumes []Volume) (map[ident.UUID]record, error) {
-	news, count := make(map[ident.UUID]record), 0
-	for rec := range maps.Values(t.mu.records) {
-		if rec.from.Group == group {
-			count++
+// writeCopiesLocked writes only one file, so that a failure changes nothing.
+func (t *Table) writeCopiesLocked(group ident.UUID, records map[ident.UUID]record) error {
+	for _, rec := range records {
+		if !rec.isDefault() {
+			return t.writeLocked(records)
 		}
 	}
+	return t.writeDefaultsLocked(group, records)
+}
+
+func (t *Table) newsLocked(group, gateway ident.UUID, volumes []Volume) (map[ident.UUID]record, error) {
+	news, count := make(map[ident.UUID]record), len(t.mu.ofGroup[group])
 	for _, v := range volumes {
 		key, from := Key(group, v.ID), origin{group, gateway, v.Rules.Revision}
 		old, known := t.mu.records[key]

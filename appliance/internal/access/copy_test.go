@@ -2,9 +2,12 @@ package access
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
 	"github.com/weirstor/weir/intercept/ident"
 )
 
@@ -47,5 +50,51 @@ func TestCopiesAtANode(t *testing.T) {
 	}
 	if _, err := node().Copy(t.Context(), group, gateway, many); !errors.Is(err, ErrRule) {
 		t.Errorf("too many: %v", err)
+	}
+}
+
+// Each new machine writes only its own volumes. Rules that are set later are in the file that older releases read, and take precedence.
+func TestNewMachinesDoNotRewriteTheRules(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, machines := range []int{2, 16} {
+		dir, written := t.TempDir(), 0
+		table, err := OpenCopy(durable.Files{}, dir)
+		must(err)
+		table.write = func(f recordfile.File, files durable.Files, content any) error {
+			written += len(content.(fileJSON).Volumes)
+			return f.WritePlain(files, content)
+		}
+		var group ident.UUID
+		send := func(volume byte, r Rules) {
+			_, err := table.Copy(t.Context(), group, ident.UUID{1}, []Volume{{ident.UUID{volume}, "v", r}})
+			must(err)
+		}
+		for range machines {
+			group = ident.NewUUID()
+			send(1, Rules{})
+			send(1, Rules{})
+		}
+		if written != machines {
+			t.Errorf("%d machines have caused %d records to be written", machines, written)
+		}
+		send(2, Rules{})
+		send(2, Rules{ReadOnly: true, Revision: 1})
+		table, err = OpenCopy(durable.Files{}, dir)
+		must(err)
+		old, err := load(rulesIn(dir), recordfile.File.Read, table.key)
+		must(err)
+		unset, set := Key(group, ident.UUID{1}), Key(group, ident.UUID{2})
+		if len(table.Volumes()) != machines+1 || table.Rules(unset).Sharing || !table.Rules(set).ReadOnly || len(old) != 1 || !old[set].rules.ReadOnly {
+			t.Errorf("after a restart: %+v; in the rules file: %+v", table.Volumes(), old)
+		}
+		must(os.Truncate(filepath.Join(dir, defaultsDir, group.String()+".json"), 20))
+		if _, err := OpenCopy(durable.Files{}, dir); !errors.Is(err, ErrDamaged) {
+			t.Errorf("with a damaged file: %v", err)
+		}
 	}
 }

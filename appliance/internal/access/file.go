@@ -139,7 +139,7 @@ func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
 }
 
 // save writes records; they are on stable storage on return.
-func (t *Table) save(records map[ident.UUID]record) error {
+func (t *Table) save(file recordfile.File, records map[ident.UUID]record) error {
 	f := fileJSON{Version: fileVersion}
 	for _, id := range sortedIDs(records) {
 		v, err := toJSON(id, records[id], t.key)
@@ -148,7 +148,7 @@ func (t *Table) save(records map[ident.UUID]record) error {
 		}
 		f.Volumes = append(f.Volumes, v)
 	}
-	if err := t.write(rulesIn(t.dir), t.files, f); err != nil {
+	if err := t.write(file, t.files, f); err != nil {
 		return fmt.Errorf("access rules: %w", err)
 	}
 	if t.AfterStore != nil {

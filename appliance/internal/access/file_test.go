@@ -137,7 +137,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
-		if err := table.save(records); err != nil {
+		if err := table.save(rulesIn(table.dir), records); err != nil {
 			t.Fatal(err)
 		}
 		again, err := load(rulesIn(table.dir), recordfile.File.Read, table.key)

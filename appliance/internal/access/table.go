@@ -49,6 +49,8 @@ type Table struct {
 		changed  chan struct{} // closed and replaced when a session ends or rules change
 
 		closedByDefault map[ident.UUID]bool
+		inRulesFile     map[ident.UUID]bool                // the other records are in defaultsDir
+		ofGroup         map[ident.UUID]map[ident.UUID]bool // the keys of the records, by the group from which they were copied
 	}
 }
 
@@ -94,10 +96,12 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 		return nil, err
 	}
 	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
-	t.mu.records, t.mu.closedByDefault = records, make(map[ident.UUID]bool)
+	t.mu.records, t.mu.closedByDefault = make(map[ident.UUID]record), make(map[ident.UUID]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
 	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)
 	t.mu.changed = make(chan struct{})
+	t.mu.inRulesFile, t.mu.ofGroup = make(map[ident.UUID]bool), make(map[ident.UUID]map[ident.UUID]bool)
+	t.addRulesLocked(records)
 	return t, nil
 }
 
