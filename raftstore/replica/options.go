@@ -97,7 +97,7 @@ func (o *Options) forStore() store.Options {
 }
 
 func (o *Options) forGC() gc.Options {
-	return gc.Options{Jobs: o.compactions, RepackAfter: o.RepackAfter, ColdAfter: o.ColdAfter,
+	return gc.Options{Jobs: o.compactions, Workers: o.Workers, Compressors: o.compressors, RepackAfter: o.RepackAfter, ColdAfter: o.ColdAfter,
 		LingerBytes: o.LingerBytes, HasQuota: o.HasQuota}
 }
 
@@ -117,7 +117,11 @@ const (
 	largePointMemory = 32 << 20 // a wire pack, the decoder's copy sources and the assembly
 	helperMemory     = 6 << 20  // for each goroutine on a large point: a frame's columns, blocks and a builder
 	compactionMemory = 32 << 20 // the heads and references of a pack, and an encoder
+	compressorMemory = 5 << 20  // a further encoder, and its queued frames
 )
+
+// compressorsMax is the number of compressors that the one goroutine which reads and indexes a cold pack can keep busy.
+const compressorsMax = 8
 
 // shares is the division of Options.MemoryBytes. Decoded frames, the index cache and small points get an eighth each, the index's
 // memtables up to an eighth, and large points three eighths. The rest is for standby disks, compaction and the bucket. Work waits
@@ -131,6 +135,7 @@ type shares struct {
 	largePoints     int
 	poolSize        int // goroutines that work on one large point
 	compactions     int // packs that are rewritten at the same time
+	compressors     int // goroutines that compress one cold pack
 }
 
 // divide computes the shares, except those that a test has set.
@@ -141,6 +146,7 @@ func (s *shares) divide(memory int64, cores int) {
 	s.indexCacheBytes, s.memTableBytes = min(memory/8, cacheMax), min(memory/16, 16<<20)
 	s.smallPoints = fit(memory/8, smallPointMemory)
 	s.compactions = cmp.Or(s.compactions, min(fit(memory/8, compactionMemory), (cores+1)/2))
+	s.compressors = min(fit(memory/8, compressorMemory), compressorsMax)
 	s.poolSize = fit(memory*3/16-largePointMemory, helperMemory)
 	s.largePoints = fit(memory*3/8, largePointMemory+int64(s.poolSize)*helperMemory)
 	s.assemblyBytes = cmp.Or(s.assemblyBytes, int64(max(4, 2*s.poolSize))*store.BatchBytes)

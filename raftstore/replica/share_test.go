@@ -343,3 +343,29 @@ func TestSharingStopsAtAFullPack(t *testing.T) {
 	}
 	wantCopies(t, n.Usage().PackBytes, 2)
 }
+
+// The objects of a deleted group are emptied in many small steps, which together read the other group's entries about once.
+func TestEmptyingObjectsReadsEntriesOnce(t *testing.T) {
+	for _, slots := range []int64{8, 48} {
+		p, a := newPool(t), newSource(t, 1)
+		n := p.node(a, 0, unthrottled)
+		b, content := a.sibling(), a.random(int(slots*index.SlotBytes))
+		n.addCopy(a, content, 0)
+		p.uploadAll(n)
+		n.addCopy(b, content[:len(content)/2], 0)
+		q := n.addCopy(b, content[len(content)/2:], 0)
+		p.uploadAll(n)
+		p.deleteGroup(n, a.group)
+		n.tell(cloud.NewManifestWriter(n.bucket, n.groups, n.deleter))
+		u := cloud.NewUploader(n.bucket, n.groups, n.deleter)
+		u.SearchLimit = 4
+		testenv.Until(t, "the object is empty", func() bool {
+			n.must(u.RewriteSparse(t.Context()))
+			return n.store.Index.Packs.Usage(1|storepack.Shared).Live == 0
+		})
+		if read := n.store.Searched.Load(); read <= slots || read > slots*3/2 {
+			t.Errorf("the searches have read %d entries for %d slots", read, slots)
+		}
+		n.check(q)
+	}
+}

@@ -46,6 +46,10 @@ type Builder struct {
 	Hurry bool
 	// Cold selects slow, stronger compression, and a pack that has only such frames.
 	Cold bool
+	// Compressors, unless nil, compress the frames in the background if Cold and Bulk are set. The other fields must not change then.
+	Compressors *Compressors
+
+	queued []*queuedFrame // with the Compressors; they follow the frames in out
 
 	head      Head
 	data      []byte   // content of the frame being filled
@@ -62,7 +66,7 @@ type Builder struct {
 // Start begins the frames for a volume at a point. Earlier content must have been appended to a store or discarded with
 // Reset.
 func (b *Builder) Start(volume uint32, point uint64) {
-	b.cut()
+	b.cutInBackground()
 	b.head.Volume, b.head.Point = volume, point
 }
 
@@ -75,7 +79,7 @@ func (b *Builder) Add(slot uint64, blocks []Block) Position {
 		}
 	}
 	if len(b.head.Blocks)+n > FrameBlocksMax || len(b.head.Slots) == FrameSlotsMax {
-		b.cut()
+		b.cutInBackground()
 	}
 	c := SlotChange{Slot: slot}
 	p := Position{Frame: len(b.frames), First: uint8(len(b.head.Blocks))}
@@ -111,17 +115,21 @@ func (b *Builder) Record(payload []byte) {
 	b.frames = append(b.frames, nil)
 }
 
-// Len returns the size in bytes of the completed frames. The frame being filled adds at most FrameBytesMax.
+// Len returns the size in bytes of the completed frames. The frame being filled adds at most FrameBytesMax, and so does
+// each that is with the Compressors.
 func (b *Builder) Len() int { return len(b.out) }
 
 // Empty reports whether nothing was added since Reset.
-func (b *Builder) Empty() bool { return len(b.out) == 0 && len(b.head.Slots) == 0 }
+func (b *Builder) Empty() bool {
+	return len(b.out) == 0 && len(b.queued) == 0 && len(b.head.Slots) == 0
+}
 
 // FrameBytesMax is a bound on the size of one frame of blocks.
 const FrameBytesMax = pack.FrameHeadBytes + encryptedHead + keys.Overhead + frameFixed + 3 + FrameSlotsMax*(10+4) + FrameBlocksMax*(blockHead+leaf.BlockSize)
 
-// cut completes the frame being filled.
+// cut completes all frames.
 func (b *Builder) cut() {
+	b.collect(0)
 	if len(b.head.Slots) == 0 {
 		return
 	}
@@ -171,6 +179,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 
 // Reset discards everything that was added.
 func (b *Builder) Reset() {
+	b.queued = nil
 	clear(b.frames)
 	b.heads, b.records = b.heads[:0], nil
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]

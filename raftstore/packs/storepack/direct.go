@@ -66,21 +66,31 @@ var frameBuffers = sync.Pool{New: func() any { return new([FrameBytesMax]byte) }
 
 // ReadWhole is like ReadBlocks for all blocks of a frame, and also handles compressed and encrypted frames. It decodes
 // directly into p and does not cache the frame, because callers that read whole frames read very many, once each.
-func (s *Store) ReadWhole(ref Ref, leaves []leaf.Leaf, p []byte) bool {
-	if IsShared(ref.Pack) || s.cache.has(ref) {
-		return false
+func (s *Store) ReadWhole(ref Ref, leaves []leaf.Leaf, p []byte) (ok bool) {
+	if !s.cache.has(ref) {
+		s.WithBody(ref, leaves, func(typ uint8, body []byte) { ok = expand(p[:len(leaves)*leaf.BlockSize], typ, body) == nil })
+	}
+	return ok
+}
+
+// WithBody calls f with the decrypted, but still compressed content of a frame, provided that the frame is local and readable, and has
+// exactly the given leaves. body is valid only during the call.
+func (s *Store) WithBody(ref Ref, leaves []leaf.Leaf, f func(typ uint8, body []byte)) {
+	if IsShared(ref.Pack) {
+		return
 	}
 	s.passing.read(ref.Pack)
 	buf := frameBuffers.Get().(*[FrameBytesMax]byte)
 	defer frameBuffers.Put(buf)
 	typ, payload, err := s.readRaw(buf[:], ref)
 	if err != nil {
-		return false
+		return
 	}
 	h := Head{Blocks: make([]BlockHead, 0, FrameBlocksMax)}
 	body, err := h.parse(payload)
-	return err == nil && slices.EqualFunc(h.Blocks, leaves, func(k BlockHead, l leaf.Leaf) bool { return k.Leaf == l }) &&
-		expand(p[:len(leaves)*leaf.BlockSize], typ, body) == nil
+	if err == nil && slices.EqualFunc(h.Blocks, leaves, func(k BlockHead, l leaf.Leaf) bool { return k.Leaf == l }) {
+		f(typ, body)
+	}
 }
 
 // Check verifies the checksums of local frames, and calls failed for each one that cannot be read. The disk gets all requests at once.

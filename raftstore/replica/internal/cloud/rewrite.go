@@ -95,28 +95,42 @@ const (
 )
 
 // rewriteReferenced empties the queued objects of the blocks that their own catalogues do not name. Finding those blocks needs a
-// search of the group's entries, so it handles all such objects of a group together.
+// pass over the group's entries, so it handles all such objects of a group together. Objects that are queued during a pass wait for
+// the next one.
 func (u *Uploader) rewriteReferenced(ctx context.Context) error {
 	for id, objects := range u.referenced {
-		began := time.Now()
-		if began.Before(u.nextSearch) {
-			break
-		}
-		found, err := u.objects.s.SearchEntries(ctx, store.Search{Packs: objects, Group: id, Limit: searchLimit})
-		u.nextSearch = began.Add(searchPause * time.Since(began))
-		frames := make([]store.Frame, len(found))
-		for i := range found {
-			frames[i] = store.Frame(found[i])
-		}
-		err = cmp.Or(err, u.uploadFrames(ctx, id, frames))
-		if err == nil && len(found) < searchLimit || store.IsDamage(err) {
+		if u.passes[id] == nil {
+			u.passes[id] = &store.Search{Packs: objects, Group: id, Limit: u.SearchLimit}
 			delete(u.referenced, id)
 		}
-		if err != nil {
+	}
+	for id, pass := range u.passes {
+		if time.Now().Before(u.nextSearch) {
+			break
+		}
+		if err := u.continuePass(ctx, pass); err != nil {
 			return fmt.Errorf("empty objects of group %s in the bucket: %w", id, err)
 		}
 	}
 	return nil
+}
+
+// continuePass uploads the blocks that the next search of a pass finds. That search is repeated after any error except damage.
+func (u *Uploader) continuePass(ctx context.Context, pass *store.Search) error {
+	began := time.Now()
+	found, next, err := u.objects.s.SearchEntries(ctx, *pass)
+	u.nextSearch = began.Add(searchPause * time.Since(began))
+	frames := make([]store.Frame, len(found))
+	for i := range found {
+		frames[i] = store.Frame(found[i])
+	}
+	if err = cmp.Or(err, u.uploadFrames(ctx, pass.Group, frames)); err != nil && !store.IsDamage(err) {
+		return err
+	}
+	if pass.From = next; next == (store.Cursor{}) {
+		delete(u.passes, pass.Group)
+	}
+	return err
 }
 
 // framesOf lists the frames of an object, translated to the volume numbers of this node's index.

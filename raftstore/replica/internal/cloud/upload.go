@@ -25,6 +25,8 @@ const (
 // object holds blocks of one group. The local copies stay until the object is indexed. A crash before the agreement leaves an
 // orphaned object, which the cluster deletes later. An Uploader is not safe for concurrent use.
 type Uploader struct {
+	SearchLimit int // references that one search returns; tests lower it
+
 	objects  *Objects
 	groups   *group.Table
 	deleter  PackDeleter
@@ -37,12 +39,14 @@ type Uploader struct {
 
 	triedForeign map[reference]int64               // live block counts of other groups' objects when their search was queued
 	referenced   map[ident.GroupID]map[uint32]bool // objects that are to be emptied, by the group whose entries must be searched for them
-	nextSearch   time.Time                         // see rewriteReferenced
+	passes       map[ident.GroupID]*store.Search   // the next search of each unfinished pass
+	nextSearch   time.Time                         // see continuePass
 }
 
 // NewUploader returns an Uploader for the groups in the table.
 func NewUploader(h *Objects, groups *group.Table, deleter PackDeleter) *Uploader {
 	return &Uploader{objects: h, groups: groups, deleter: deleter, referenced: map[ident.GroupID]map[uint32]bool{},
+		SearchLimit: searchLimit, passes: map[ident.GroupID]*store.Search{},
 		seen: map[uint32]time.Time{}, groupsIn: map[uint32][]ident.GroupID{}, tried: map[uint32]int64{}}
 }
 

@@ -18,7 +18,6 @@ import (
 const (
 	gainDivisor  = 32 // a cold pack is rewritten if that saves one part in this many
 	sampleFrames = 8  // frames that are compressed to estimate the gain
-	busyPause    = 19 // while large points arrive, the pause after a pack is this multiple of the time that it took
 
 	// openBytesMin is the size from which a pack is closed because it has become cold.
 	openBytesMin = 256 << 10
@@ -39,6 +38,7 @@ func (c *Compactor) RunCold() {
 // ShrinkCold examines the packs that have reached the given age, starting at the saved position. It returns the delay until the
 // next call.
 func (c *Compactor) ShrinkCold(ctx context.Context, age time.Duration) (time.Duration, error) {
+	pace := &pacer{cores: c.opt.Workers, workers: c.opt.Compressors}
 	last, err := c.s.Index.Packs.Examined()
 	for err == nil {
 		no, created := c.s.PackStore.After(last)
@@ -48,7 +48,7 @@ func (c *Compactor) ShrinkCold(ctx context.Context, age time.Duration) (time.Dur
 		if wait := age - time.Since(created); wait > 0 {
 			return wait, nil
 		}
-		if done, err := c.examine(ctx, no); !done || err != nil {
+		if done, err := c.examine(ctx, pace, no); !done || err != nil {
 			return age, err
 		}
 		last, err = no, errors.Join(c.s.Index.Packs.SetExamined(no), ctx.Err())
@@ -57,7 +57,7 @@ func (c *Compactor) ShrinkCold(ctx context.Context, age time.Duration) (time.Dur
 }
 
 // examine shrinks one pack if that is worthwhile. done is false if the pack is still being written.
-func (c *Compactor) examine(ctx context.Context, no uint32) (done bool, err error) {
+func (c *Compactor) examine(ctx context.Context, pace *pacer, no uint32) (done bool, err error) {
 	state, err := c.s.Index.Packs.State(no)
 	if err != nil || state.Cold {
 		return true, err
@@ -76,20 +76,36 @@ func (c *Compactor) examine(ctx context.Context, no uint32) (done bool, err erro
 	if err != nil {
 		return false, err
 	}
-	err = c.withJob(o, no, true, func(j *job) error {
-		if j.gain()*gainDivisor < size {
-			return j.keep()
-		}
-		return j.rewrite(ctx)
+	pace.observe(sampleLoad())
+	workers, pause := pace.plan(c.s.TransferredWithin(transferGap))
+	pace.charge(func() {
+		err = c.withJob(o, no, true, func(j *job) error {
+			if j.gain()*gainDivisor < size {
+				return j.keep()
+			}
+			return j.rewriteWith(ctx, pace, workers)
+		})
 	})
 	if errors.Is(err, keys.ErrKey) { // a key may be lost for good, and must not hold up the other packs
 		c.s.Opt.Logger.Warn("replica: a store pack is not deduplicated", "pack", no, "err", err)
 		err = nil
 	}
 	err = errors.Join(err, c.deleter.DeleteDead())
-	took := time.Since(began)
-	_ = backoff.Sleep(ctx, max(min(took, pauseMax), min(busyPause*took, c.UntilIdle()))) // the caller checks ctx
+	_ = backoff.Sleep(ctx, time.Duration(pause*float64(min(time.Since(began), pauseMax)))) // the caller checks ctx
 	return true, err
+}
+
+// rewriteWith is like rewrite, but compresses on several cores. The packs themselves are not examined concurrently, because each
+// must find the blocks of those before it.
+func (j *job) rewriteWith(ctx context.Context, pace *pacer, workers int) error {
+	if workers > 1 {
+		j.compressors = storepack.StartCompressors(workers, func(work func()) {
+			j.s.LowerPriority()
+			pace.charge(work)
+		})
+		defer j.compressors.Close()
+	}
+	return j.rewrite(ctx)
 }
 
 // gain estimates the bytes that rewriting the pack would save.

@@ -18,6 +18,8 @@ import (
 // Options configure garbage collection. The fields have the meaning that they have in replica.Options.
 type Options struct {
 	Jobs        int // packs that may be rewritten at the same time
+	Workers     int
+	Compressors int // goroutines that may compress one cold pack
 	RepackAfter time.Duration
 	ColdAfter   time.Duration
 	LingerBytes int64

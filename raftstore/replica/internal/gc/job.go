@@ -31,6 +31,8 @@ type job struct {
 	domains map[string]*domain
 	pinned  map[uint32]bool // the pack itself, and all packs in the domains' copies
 	shared  []uint32        // see claims
+
+	compressors *storepack.Compressors // nil if the job compresses its frames itself
 }
 
 // domain is the part of a job for groups that may share blocks.

@@ -78,7 +78,10 @@ func (c *Compactor) spaceIsShort(loose []uint32) bool {
 }
 
 // Postpone delays recompression by Options.RepackAfter, so that it does not compete with a burst of large points.
-func (c *Compactor) Postpone() { c.postponed.Store(new(time.Now())) }
+func (c *Compactor) Postpone() {
+	c.postponed.Store(new(time.Now()))
+	c.s.NoteTransfer()
+}
 
 // UntilIdle returns how much of Options.RepackAfter has yet to pass before recompression may start.
 func (c *Compactor) UntilIdle() time.Duration {

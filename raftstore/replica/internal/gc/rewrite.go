@@ -37,7 +37,7 @@ func (e *rewriter) run(ctx context.Context, frames []store.Frame) (err error) {
 	if err != nil {
 		return err
 	}
-	e.w.Builder = storepack.Builder{Encrypter: encrypter, Frees: true, Bulk: true, Cold: e.job.cold}
+	e.w.Builder = storepack.Builder{Encrypter: encrypter, Frees: true, Bulk: true, Cold: e.job.cold, Compressors: e.job.compressors}
 	e.w.Copies = e.domain.copies
 	// The entries of an interrupted point may have content that the complete point replaces. A copy of it would mislead a rebuild.
 	e.group.Exclusive(func() { err = e.s.Index.ForgetUnfinished(e.group.ID()) })

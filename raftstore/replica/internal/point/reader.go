@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // Reader reads a recovery point. It need not be closed. If the point is forgotten while in use, the Reader returns
@@ -98,7 +99,33 @@ func (p *Reader) ReadAt(v ident.VolumeID, b []byte, off int64) error {
 	if err != nil {
 		return err
 	}
+	p.noteRead(int64(len(b)))
 	return p.read(w.WithStandby(p.stored.Group, v), b, off)
+}
+
+// transferBytesMin is the size from which a read counts as part of a restore.
+const transferBytesMin = 1 << 20
+
+func (p *Reader) noteRead(n int64) {
+	if n >= transferBytesMin {
+		p.s.NoteTransfer()
+	}
+}
+
+// Frames is store.View.Frames for a volume. After an error, the caller must discard the frames.
+func (p *Reader) Frames(v ident.VolumeID, list ranges.Set, visit func(first, count int, typ uint8, body []byte)) error {
+	if len(list) == 0 {
+		return nil
+	}
+	w, err := p.in(v, (list[len(list)-1].End()-1)*leaf.BlockSize, 1)
+	if err != nil {
+		return err
+	}
+	p.noteRead(list.Len() * leaf.BlockSize)
+	if err := w.Frames(list, visit); err != nil {
+		return err
+	}
+	return p.check()
 }
 
 // ReadStored is like ReadAt, but reads only the store, so that damage there is found.

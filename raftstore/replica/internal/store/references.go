@@ -79,7 +79,7 @@ func (s *Store) References(ctx context.Context, no uint32) (storepack.References
 	}
 	s.Opt.Logger.Warn("replica: restoring a damaged reference file from the snapshot index", "pack", no, "err", file.Damage)
 	// A rebuild may find dead frames of deleted points between two entries, so each entry needs its own reference.
-	found, err := s.SearchEntries(ctx, Search{Packs: map[uint32]bool{no: true}, EveryEntry: true, Limit: math.MaxInt})
+	found, _, err := s.SearchEntries(ctx, Search{Packs: map[uint32]bool{no: true}, EveryEntry: true, Limit: math.MaxInt})
 	if err != nil {
 		return nil, err
 	}
@@ -120,34 +120,49 @@ type Search struct {
 	Group      ident.GroupID   // zero for all groups
 	EveryEntry bool            // a block is also listed if the next older entry has the same location
 	Limit      int             // the search ends at about this number of references
+	From       Cursor          // where it starts
 }
 
-// SearchEntries reads the entries of committed points, and returns a reference for each selected block.
-func (s *Store) SearchEntries(ctx context.Context, q Search) (found storepack.References, err error) {
+// Cursor is a position among the index entries. The zero value is their start.
+type Cursor struct {
+	volume uint32
+	slot   uint64
+}
+
+// SearchEntries reads the entries of committed points, and returns a reference for each selected block. next is where a
+// further search must continue, or zero if this one has read the last entry.
+func (s *Store) SearchEntries(ctx context.Context, q Search) (found storepack.References, next Cursor, err error) {
 	groups := map[uint32]ident.GroupID{}
 	err = s.Index.Volumes.All(func(g ident.GroupID, v index.Volume, entries bool) {
-		if entries && (q.Group.IsZero() || q.Group == g) {
+		if entries && v.Number >= q.From.volume && (q.Group.IsZero() || q.Group == g) {
 			groups[v.Number] = g
 		}
 	})
 	if err != nil {
-		return nil, err
+		return nil, Cursor{}, err
 	}
-	for volume, g := range groups {
-		newest, err := s.Index.Points.Newest(g)
+	for _, volume := range slices.Sorted(maps.Keys(groups)) {
+		if volume != q.From.volume {
+			q.From = Cursor{volume: volume}
+		}
+		newest, err := s.Index.Points.Newest(groups[volume])
 		if err == nil {
-			err = s.searchVolume(ctx, q, volume, newest.Number, &found)
+			next, err = s.searchVolume(ctx, q, newest.Number, &found)
 		}
 		if IgnoreNoPoint(err) != nil {
-			return nil, err
+			return nil, Cursor{}, err
+		}
+		if next != (Cursor{}) {
+			break
 		}
 	}
-	return found, ctx.Err()
+	return found, next, ctx.Err()
 }
 
-func (s *Store) searchVolume(ctx context.Context, q Search, volume uint32, newest uint64, found *storepack.References) error {
+// searchVolume searches the volume of q.From. It stops only between two slots, because a slot's entries are compared with each other.
+func (s *Store) searchVolume(ctx context.Context, q Search, newest uint64, found *storepack.References) (next Cursor, err error) {
 	var last index.Slot // the entry that waits to be compared with the next older one
-	at := storepack.Address{Volume: volume}
+	at := storepack.Address{Volume: q.From.volume}
 	list := func(older *index.Slot) {
 		for i, k := range last {
 			if q.Packs[k.Loc.Pack] && (q.EveryEntry || older == nil || k.Loc != older[i].Loc) {
@@ -156,18 +171,22 @@ func (s *Store) searchVolume(ctx context.Context, q Search, volume uint32, newes
 			}
 		}
 	}
-	err := s.Index.Each(volume, 0, func(slot, number uint64, entry *index.Slot) bool {
+	err = s.Index.Each(q.From.volume, q.From.slot, func(slot, number uint64, entry *index.Slot) bool {
+		s.Searched.Add(1)
 		switch {
 		case number > newest:
 			return true
 		case slot == at.Slot:
 			list(entry)
+		case len(*found) >= q.Limit:
+			next = Cursor{q.From.volume, slot}
+			return false
 		default:
 			list(nil)
 		}
 		last, at.Slot, at.Point = *entry, slot, number
-		return len(*found) < q.Limit && ctx.Err() == nil
+		return ctx.Err() == nil
 	})
 	list(nil)
-	return err
+	return next, err
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
@@ -59,9 +60,12 @@ type Store struct {
 
 	Written   atomic.Int64          // bytes of frames written for new points since Open
 	Rewritten atomic.Int64          // bytes of frames written by compaction since Open
+	Searched  atomic.Int64          // entries that SearchEntries has read
 	used      sync.Once             // for MarkIndexUsed
 	damaged   atomic.Bool           // see NoteDamage
 	indexErr  atomic.Pointer[error] // see IndexErr
+
+	transferred atomic.Pointer[time.Time] // see NoteTransfer
 }
 
 // New returns a Store that is not open yet, so that the reader of the bucket, which Open needs, can be built on it.
