@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 // fakeCopies ingests points without decoding them. A point counts as verified once all its packs are stored.
@@ -179,6 +180,8 @@ func (fakeReader) ReadAt(_ ident.VolumeID, p []byte, _ int64) error {
 func (r fakeReader) ReadStored(v ident.VolumeID, p []byte, off int64) error {
 	return r.ReadAt(v, p, off)
 }
+
+func (fakeReader) Frames(ident.VolumeID, ranges.Set, func(int, int, uint8, []byte)) error { return nil }
 
 func (fakeReader) Extents(_ ident.VolumeID, off, n int64) ([]target.Extent, error) {
 	return []target.Extent{{Off: off, Len: n, Kind: target.Data}}, nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -47,33 +48,70 @@ func (s *Source) KnownLost(ctx context.Context, d *Difference) (lost ranges.Set,
 // Apply writes the differences to the disk that was compared, flushes them, and reads them back. It writes zeroes in place of the
 // bytes that have no good copy, and returns their ranges. progress is called with the size of each batch, one call at a time.
 func (s *Source) Apply(ctx context.Context, disk Disk, d *Difference, progress func(n int64)) (lost ranges.Set, err error) {
+	written := &verifier{disk: disk, reader: s.destination(disk)}
+	lost, err = s.writeDifference(ctx, d, progress, func(off, n int64, data []byte) error { return written.write(ctx, off, n, data) })
+	if err != nil {
+		return nil, err
+	}
+	return lost, written.verify(ctx, written.pending)
+}
+
+// flushBytes is the interval at which Fill flushes, so that the storage writes while further blocks are fetched.
+const flushBytes = 64 << 20
+
+// Fill is like Apply for an image file that was just created. The blocks must have the point's state hash, but are not read back: such
+// an image has no damaged metadata that could misplace them.
+func (s *Source) Fill(ctx context.Context, disk Disk, d *Difference, progress func(n int64)) (lost ranges.Set, err error) {
+	var written atomic.Int64
+	lost, err = s.writeDifference(ctx, d, progress, func(off, n int64, data []byte) error {
+		if err := writeTo(disk, off, n, data); err != nil || written.Add(n)%flushBytes >= n {
+			return err
+		}
+		return disk.Flush()
+	})
+	if err != nil {
+		return nil, err
+	}
+	return lost, disk.Flush()
+}
+
+// writeTo writes data, or zeroes if it is nil.
+func writeTo(disk Disk, off, n int64, data []byte) (err error) {
+	if data == nil {
+		err = disk.Zero(off, n)
+	} else {
+		err = disk.WriteAt(data, off)
+	}
+	if err != nil {
+		return fmt.Errorf("writing %d bytes at %d: %w", n, off, err)
+	}
+	return nil
+}
+
+// writeDifference passes the point's content of d to store, with zeroes in place of the lost bytes, and checks the state hash.
+func (s *Source) writeDifference(ctx context.Context, d *Difference, progress func(n int64), store func(off, n int64, data []byte) error) (lost ranges.Set, err error) {
 	var mu sync.Mutex
 	noteLost := func(x target.Range) {
 		mu.Lock()
 		defer mu.Unlock()
 		lost = append(lost, x)
 	}
-	dst := s.destination(disk)
-	written := &verifier{disk: disk, reader: dst}
-	dst.Progress = progress
+	dst := Destination{Size: s.size, Progress: progress}
 	dst.Write = func(off, n int64, data []byte) error {
 		for at, length := poison.Find(s.volume, data); length > 0; at, length = poison.Find(s.volume, data) {
 			clear(data[at:][:length])
 			noteLost(target.Range{Off: off + int64(at), Len: int64(length)})
 		}
-		return written.write(ctx, off, n, data)
+		return store(off, n, data)
 	}
 	dst.Lost = func(x target.Range, _ leaf.Leaf) error {
 		noteLost(x)
-		return written.write(ctx, x.Off, x.Len, nil)
+		return store(x.Off, x.Len, nil)
 	}
 	err = s.transfer(ctx, dst, func(_ context.Context, write func(*Difference)) error {
 		write(d)
 		return nil
 	})
-	if err == nil {
-		err = written.verify(ctx, written.pending)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -98,15 +136,13 @@ type writtenBlock struct {
 }
 
 // write writes data, or zeroes if it is nil.
-func (v *verifier) write(ctx context.Context, off, n int64, data []byte) (err error) {
+func (v *verifier) write(ctx context.Context, off, n int64, data []byte) error {
 	want := make([]leaf.Leaf, blockdiff.Blocks(n))
-	if data == nil {
-		err = v.disk.Zero(off, n)
-	} else {
-		want, err = appendLeaves(want[:0], data), v.disk.WriteAt(data, off)
+	if data != nil {
+		want = appendLeaves(want[:0], data)
 	}
-	if err != nil {
-		return fmt.Errorf("writing %d bytes at %d: %w", n, off, err)
+	if err := writeTo(v.disk, off, n, data); err != nil {
+		return err
 	}
 	if batch := v.add(off/leaf.BlockSize, want); batch != nil {
 		return v.verify(ctx, batch)

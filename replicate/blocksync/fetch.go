@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -19,8 +20,10 @@ func (s *Source) ReadAt(ctx context.Context, p []byte, off int64) error {
 	if err := target.CheckRange(off, int64(len(p)), s.size); err != nil {
 		return err
 	}
+	buf := newBatchBuffer()
+	defer buf.release()
 	for blocks := range slices.Chunk(sequence(off/leaf.BlockSize, blockdiff.Blocks(off+int64(len(p)))), readBlocks) {
-		data, err := s.content(ctx, blocks)
+		data, err := s.content(ctx, buf, blocks)
 		if err != nil {
 			return err
 		}
@@ -76,23 +79,26 @@ func sizeOf(blocks []int64, size int64) (n int64) {
 	return n
 }
 
-// content returns at most readBlocks blocks, one after another. It fetches only those that s.near lacks.
-func (s *Source) content(ctx context.Context, blocks []int64) ([]byte, error) {
+// content returns at most readBlocks blocks, one after another in buf. It fetches only those that s.near lacks.
+func (s *Source) content(ctx context.Context, buf *batchBuffer, blocks []int64) ([]byte, error) {
 	if s.near == nil {
-		return s.fetch(ctx, blocks)
+		return s.fetch(ctx, buf, blocks)
 	}
-	data := make([]byte, len(blocks)*leaf.BlockSize)
+	data := buf[:len(blocks)*leaf.BlockSize]
+	clear(data)
 	for at, x := range pieces(blocks, s.size) {
 		_ = s.near.ReadAt(data[at:][:x.Len], x.Off) // the hashes show what is usable
 	}
 	if leaf.IsZero(data) {
-		return s.fetch(ctx, blocks)
+		return s.fetch(ctx, buf, blocks)
 	}
 	missing, zero, err := s.differing(ctx, blocks, appendLeaves(nil, data))
 	if err != nil {
 		return nil, err
 	}
-	fetched, err := s.fetch(ctx, missing)
+	other := newBatchBuffer()
+	defer other.release()
+	fetched, err := s.fetch(ctx, other, missing)
 	if err != nil {
 		return nil, err
 	}
@@ -110,16 +116,20 @@ func (s *Source) content(ctx context.Context, blocks []int64) ([]byte, error) {
 	return data, nil
 }
 
-func (s *Source) fetch(ctx context.Context, blocks []int64) ([]byte, error) {
+func (s *Source) fetch(ctx context.Context, buf *batchBuffer, blocks []int64) ([]byte, error) {
 	if len(blocks) == 0 {
 		return nil, nil
 	}
-	request := &rpc.ReadBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks)), Size: s.size}
+	request := &rpc.ReadBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks)), Size: s.size,
+		Fast: s.bottleneck.isProcessor()}
+	began := time.Now()
 	reply, err := call(ctx, s, request, rpc.BlocksClient.ReadBlocks, Server.ReadBlocks)
 	if err != nil {
 		return nil, err
 	}
+	s.bottleneck.observe(reply, len(blocks), time.Since(began))
 	s.fetched.Add(sizeOf(blocks, s.size))
-	s.received.Add(int64(len(reply.GetData())))
-	return expand(reply.GetData(), len(blocks)*leaf.BlockSize)
+	s.received.Add(int64(len(reply.GetData()) + len(reply.GetFrames())))
+	data := buf[:len(blocks)*leaf.BlockSize]
+	return data, decodeReply(data, reply)
 }

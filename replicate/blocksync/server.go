@@ -27,6 +27,7 @@ type Points interface {
 type Server struct {
 	rpc.UnsafeBlocksServer
 	Points Points
+	Frames StoredFrames // may be nil
 }
 
 // runsInFlight hides the latency of a point that is on another node or in the bucket.
@@ -77,29 +78,6 @@ func (s Server) CompareBlocks(ctx context.Context, r *rpc.CompareBlocksRequest) 
 		}
 	}
 	return &rpc.CompareBlocksReply{Spans: compress(out)}, nil
-}
-
-// ReadBlocks implements rpc.BlocksServer.
-func (s Server) ReadBlocks(ctx context.Context, r *rpc.ReadBlocksRequest) (*rpc.ReadBlocksReply, error) {
-	runs, err := decodeRuns(r.GetBlocks(), readBlocks)
-	if err != nil {
-		return nil, err
-	}
-	if len(runs) > 0 && runs[len(runs)-1].End() > blockdiff.Blocks(r.GetSize()) {
-		return nil, fmt.Errorf("%w: the blocks exceed a volume of %d bytes", rpc.ErrBadRequest, r.GetSize())
-	}
-	data, err := gather(ctx, runs, leaf.BlockSize, func(ctx context.Context, run target.Range, part []byte) error {
-		x := bytesOf(run, r.GetSize())
-		reply, err := s.Points.ReadPoint(ctx, &rpc.ReadPointRequest{Point: r.GetPoint(), Volume: r.GetVolume(), Offset: x.Off, Length: uint32(x.Len)})
-		if err == nil && copy(part, reply.GetData()) != int(x.Len) {
-			err = fmt.Errorf("received %d bytes at %d, want %d", len(reply.GetData()), x.Off, x.Len)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &rpc.ReadBlocksReply{Data: compress(data)}, nil
 }
 
 // bytesOf returns the bytes of a run of blocks in a volume of the given size.

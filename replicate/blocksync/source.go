@@ -35,6 +35,7 @@ type Source struct {
 	near   Reader
 
 	received, fetched, reused atomic.Int64
+	bottleneck                bottleneck
 }
 
 // SourceAt returns the source for the volume v at a point. Its calls wait for the provider until their context ends. near may be nil.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
@@ -27,7 +28,7 @@ type Destination struct {
 	Read     func(p []byte, off int64) error // after a target.MediumError, the range counts as different
 	Leaves   blockdiff.Source                // replaces Read if the leaves are stored
 
-	// Write stores n bytes at off, at most blockdiff.RunBytesMax. It may change data, which is nil for zeroes.
+	// Write stores n bytes at off, at most blockdiff.RunBytesMax. It may change data, which is nil for zeroes, but not keep it.
 	Write func(off, n int64, data []byte) error
 
 	// Lost replaces Write for a block of which the provider has only the leaf. If Lost is nil, such a block causes rpc.ErrDamaged.
@@ -56,13 +57,15 @@ func (s *Source) transfer(ctx context.Context, dst Destination, find func(ctx co
 		}
 	}
 	writers, writing := errgroup.WithContext(ctx)
-	writers.SetLimit(batchesInFlight)
+	inFlight := semaphore.NewWeighted(window)
 	start := func(set *roaring64.Bitmap, write func(context.Context, Destination, []int64) (leaf.State, error)) {
 		for blocks := range batches(set, readBlocks) {
-			if writing.Err() != nil {
+			weight := s.bottleneck.batchWeight()
+			if inFlight.Acquire(writing, weight) != nil {
 				return
 			}
 			writers.Go(func() error {
+				defer inFlight.Release(weight)
 				part, err := write(writing, dst, blocks)
 				if err == nil {
 					finished(part, sizeOf(blocks, dst.Size))
@@ -93,10 +96,13 @@ func writeZeroes(_ context.Context, dst Destination, blocks []int64) (state leaf
 
 // writeData returns the share of the blocks in the state hash.
 func (s *Source) writeData(ctx context.Context, dst Destination, blocks []int64) (state leaf.State, err error) {
-	data, err := s.content(ctx, blocks)
+	buf := newBatchBuffer()
+	data, err := s.content(ctx, buf, blocks)
 	if errors.Is(err, rpc.ErrDamaged) && dst.Lost != nil {
+		buf.release() // or each level of the bisection would hold one
 		return s.salvage(ctx, dst, blocks)
 	}
+	defer buf.release()
 	if err != nil {
 		return state, err
 	}

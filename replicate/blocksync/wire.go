@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/ranges"
 )
@@ -119,9 +120,9 @@ func compress(b []byte) []byte { return compressor().EncodeAll(b, nil) }
 
 // expand decompresses exactly n bytes.
 func expand(b []byte, n int) ([]byte, error) {
-	out, err := decompressor().DecodeAll(b, make([]byte, 0, n))
-	if err != nil || len(out) != n {
-		return nil, fmt.Errorf("%w: compressed data yields %d bytes, want %d (%v)", rpc.ErrBadRequest, len(out), n, err)
+	out := make([]byte, n)
+	if err := decodeInto(out, pack.BulkZstd, b); err != nil {
+		return nil, err
 	}
 	return out, nil
 }

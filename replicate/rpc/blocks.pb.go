@@ -261,6 +261,7 @@ type ReadBlocksRequest struct {
 	Volume        []byte                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
 	Blocks        []byte                 `protobuf:"bytes,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"` // of the volume, in bytes; its last block is padded with zeroes
+	Fast          bool                   `protobuf:"varint,5,opt,name=fast,proto3" json:"fast,omitempty"` // the node should save processor time rather than bytes; release 0.4.0 ignores it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,9 +324,20 @@ func (x *ReadBlocksRequest) GetSize() int64 {
 	return 0
 }
 
+func (x *ReadBlocksRequest) GetFast() bool {
+	if x != nil {
+		return x.Fast
+	}
+	return false
+}
+
 type ReadBlocksReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Fast          bool                   `protobuf:"varint,2,opt,name=fast,proto3" json:"fast,omitempty"` // the blocks are divided between frames and data
+	Frames        []byte                 `protobuf:"bytes,3,opt,name=frames,proto3" json:"frames,omitempty"`
+	ReadUs        int64                  `protobuf:"varint,4,opt,name=read_us,json=readUs,proto3" json:"read_us,omitempty"`             // time that the node took to read the blocks
+	CompressUs    int64                  `protobuf:"varint,5,opt,name=compress_us,json=compressUs,proto3" json:"compress_us,omitempty"` // time that it took to compress them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,6 +377,34 @@ func (x *ReadBlocksReply) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *ReadBlocksReply) GetFast() bool {
+	if x != nil {
+		return x.Fast
+	}
+	return false
+}
+
+func (x *ReadBlocksReply) GetFrames() []byte {
+	if x != nil {
+		return x.Frames
+	}
+	return nil
+}
+
+func (x *ReadBlocksReply) GetReadUs() int64 {
+	if x != nil {
+		return x.ReadUs
+	}
+	return 0
+}
+
+func (x *ReadBlocksReply) GetCompressUs() int64 {
+	if x != nil {
+		return x.CompressUs
+	}
+	return 0
 }
 
 type ChangedBlocksRequest struct {
@@ -506,14 +546,20 @@ const file_blocks_proto_rawDesc = "" +
 	"\x06blocks\x18\x03 \x01(\fR\x06blocks\x12\x16\n" +
 	"\x06hashes\x18\x04 \x01(\fR\x06hashes\"*\n" +
 	"\x12CompareBlocksReply\x12\x14\n" +
-	"\x05spans\x18\x01 \x01(\fR\x05spans\"}\n" +
+	"\x05spans\x18\x01 \x01(\fR\x05spans\"\x91\x01\n" +
 	"\x11ReadBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12\x16\n" +
 	"\x06blocks\x18\x03 \x01(\fR\x06blocks\x12\x12\n" +
-	"\x04size\x18\x04 \x01(\x03R\x04size\"%\n" +
+	"\x04size\x18\x04 \x01(\x03R\x04size\x12\x12\n" +
+	"\x04fast\x18\x05 \x01(\bR\x04fast\"\x8b\x01\n" +
 	"\x0fReadBlocksReply\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\x92\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x12\n" +
+	"\x04fast\x18\x02 \x01(\bR\x04fast\x12\x16\n" +
+	"\x06frames\x18\x03 \x01(\fR\x06frames\x12\x17\n" +
+	"\aread_us\x18\x04 \x01(\x03R\x06readUs\x12\x1f\n" +
+	"\vcompress_us\x18\x05 \x01(\x03R\n" +
+	"compressUs\"\x92\x01\n" +
 	"\x14ChangedBlocksRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\fR\x06volume\x12$\n" +

@@ -35,7 +35,7 @@ type BlocksClient interface {
 	SumBlocks(ctx context.Context, in *SumBlocksRequest, opts ...grpc.CallOption) (*SumBlocksReply, error)
 	// CompareBlocks compares the caller's hashes of some blocks with those of a volume at a point.
 	CompareBlocks(ctx context.Context, in *CompareBlocksRequest, opts ...grpc.CallOption) (*CompareBlocksReply, error)
-	// ReadBlocks returns some blocks of a volume at a point, compressed together.
+	// ReadBlocks returns some blocks of a volume at a point, compressed.
 	ReadBlocks(ctx context.Context, in *ReadBlocksRequest, opts ...grpc.CallOption) (*ReadBlocksReply, error)
 	// ChangedBlocks lists the blocks of a volume that differ between two points of a group.
 	ChangedBlocks(ctx context.Context, in *ChangedBlocksRequest, opts ...grpc.CallOption) (*ChangedBlocksReply, error)
@@ -97,7 +97,7 @@ type BlocksServer interface {
 	SumBlocks(context.Context, *SumBlocksRequest) (*SumBlocksReply, error)
 	// CompareBlocks compares the caller's hashes of some blocks with those of a volume at a point.
 	CompareBlocks(context.Context, *CompareBlocksRequest) (*CompareBlocksReply, error)
-	// ReadBlocks returns some blocks of a volume at a point, compressed together.
+	// ReadBlocks returns some blocks of a volume at a point, compressed.
 	ReadBlocks(context.Context, *ReadBlocksRequest) (*ReadBlocksReply, error)
 	// ChangedBlocks lists the blocks of a volume that differ between two points of a group.
 	ChangedBlocks(context.Context, *ChangedBlocksRequest) (*ChangedBlocksReply, error)

@@ -38,7 +38,7 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 // Content returns the present content of a volume, or nil if there is no such volume. Its reads do not count as a host's.
 func (g *Group) Content(volume string) blocksync.Reader {
 	if v := VolumeIn(g.Path, volume); v != nil {
-		return inspected{v}
+		return blocksync.Probed(inspected{v})
 	}
 	return nil
 }

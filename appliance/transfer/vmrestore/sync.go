@@ -270,7 +270,7 @@ func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err er
 	image := d.writer.Image
 	// The comparison has taken the added part for zeroes, and may have relied on an earlier Sync.
 	if image.isZero(d.chain.Size, d.newSize) {
-		if err := d.apply(ctx, image, progress); !errors.Is(err, blocksync.ErrMismatch) {
+		if err := d.apply(ctx, image, d.isNewFile(), progress); !errors.Is(err, blocksync.ErrMismatch) {
 			return err
 		}
 	}
@@ -280,13 +280,21 @@ func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err er
 	if err := j.journal.preserve(ctx, j, []*disk{d}, progress); err != nil {
 		return err
 	}
-	return d.apply(ctx, image, progress)
+	return d.apply(ctx, image, false, progress)
 }
 
-func (d *disk) apply(ctx context.Context, image *Image, progress progressFunc) error {
+// isNewFile reports whether the image is a file that this job creates empty.
+func (d *disk) isNewFile() bool { return d.action == api.RestoreCreate && d.isFile() }
+
+// apply writes the difference, and reads it back unless the image is a new file.
+func (d *disk) apply(ctx context.Context, image *Image, newFile bool, progress progressFunc) error {
+	write := d.source.Apply
+	if newFile {
+		write = d.source.Fill
+	}
 	done, total := int64(0), d.difference.Bytes()
 	progress.report("restoring", d, 0, total)
-	lost, err := d.source.Apply(ctx, image, d.difference, func(n int64) {
+	lost, err := write(ctx, image, d.difference, func(n int64) {
 		done += n
 		progress.report("restoring", d, done, total)
 	})

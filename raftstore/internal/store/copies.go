@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/ranges"
 )
 
 var _ packStore = (*packs.Store)(nil)
@@ -206,6 +207,7 @@ type Copies interface {
 type PointReader interface {
 	ReadAt(v ident.VolumeID, p []byte, off int64) error
 	ReadStored(v ident.VolumeID, p []byte, off int64) error
+	Frames(v ident.VolumeID, list ranges.Set, visit func(first, count int, typ uint8, body []byte)) error
 	Extents(v ident.VolumeID, off, n int64) ([]target.Extent, error)
 	Leaves(v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 	ReadableLeaves(ctx context.Context, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)

@@ -1,0 +1,30 @@
+package blocksync
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/pack"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// A reply either fails or sets every byte, so that nothing of a reused buffer remains.
+func FuzzDecodeReply(f *testing.F) {
+	block := bytes.Repeat([]byte("text"), leaf.BlockSize/4)
+	rest := s2.Encode(nil, block)
+	for _, x := range []frame{{1, 1, pack.BulkS2, rest}, {0, 1, pack.BulkZstd, compress(block)}, {2, 1, pack.BulkRaw, block},
+		{0, 1, pack.BulkRaw, block[1:]}, {0, 1, pack.BulkZstd, compress(append(block, 1))}, {0, 1, 99, block}, {}} {
+		f.Add(x.append(nil), rest)
+		f.Add(x.append(nil)[:frameHeadBytes], rest)
+	}
+	f.Fuzz(func(t *testing.T, frames, data []byte) {
+		reply := &rpc.ReadBlocksReply{Fast: true, Frames: frames, Data: data}
+		a, b := make([]byte, 2*leaf.BlockSize), bytes.Repeat([]byte{1}, 2*leaf.BlockSize)
+		if decodeReply(a, reply) == nil && (decodeReply(b, reply) != nil || !bytes.Equal(a, b)) {
+			t.Error("the result depends on the buffer")
+		}
+	})
+}
