@@ -251,7 +251,7 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		return cmp.Or(context.Cause(copying), err)
 	}
 	r := NewRound(l.Target, l.Machine, begun)
-	r.Last, r.spareUntil = orders.Quiesce, time.Now().Add(interval(orders)*3/4)
+	r.Last, r.Requested, r.spareUntil = orders.Quiesce, orders.Request != "", time.Now().Add(interval(orders)*3/4)
 	l.setRound(r, cancel)
 	result, err := l.copy(copying, r)
 	difference := r.difference.Load()

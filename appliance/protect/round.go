@@ -17,8 +17,9 @@ type Round struct {
 	Disks []*Disk // in the order of Machine.Disks
 	Last  bool    // it is the last round of a cutover, and a Quiescer has been quiesced
 
-	MaySkip bool // see Result.Skipped
-	Backlog Backlog
+	Requested bool // an operation is waiting for it
+	MaySkip   bool // see Result.Skipped
+	Backlog   Backlog
 
 	hasChecks   bool                                // the gateway knows checks
 	difference  atomic.Pointer[api.RoundDifference] // found by a check

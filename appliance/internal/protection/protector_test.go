@@ -54,6 +54,9 @@ type blindSource struct {
 	mu    sync.Mutex
 	disks [2][diskBytes]byte
 
+	stepTime   time.Duration // of a check
+	mayRestart bool
+
 	busy     atomic.Bool // rounds cannot be sealed
 	broken   atomic.Bool // only the last round of a cutover succeeds
 	released atomic.Bool
@@ -80,7 +83,7 @@ func (s *blindSource) content(disk int) []byte {
 }
 
 func (s *blindSource) Describe(context.Context) (protect.Machine, error) {
-	return protect.Machine{Identity: "first", Disks: disksNamed("a", "b")}, nil
+	return protect.Machine{Identity: "first", Disks: disksNamed("a", "b"), MayRestart: s.mayRestart}, nil
 }
 
 func (s *blindSource) Copy(ctx context.Context, r *protect.Round) (_ protect.Result, err error) {
@@ -98,6 +101,7 @@ func (s *blindSource) Copy(ctx context.Context, r *protect.Round) (_ protect.Res
 			err = d.Compare(ctx, src, "")
 		}
 		for err == nil && d.Unchecked().Len > 0 {
+			time.Sleep(s.stepTime)
 			err = d.Check(ctx, src, 3*chunk, nil)
 		}
 		if err == nil {

@@ -3,8 +3,6 @@ package protection
 import (
 	"fmt"
 	"slices"
-
-	"github.com/weirstor/weir/target/shell"
 )
 
 // RoundsAt returns, by disk, the sealed round that its copy descends from. It fails unless the copies show exactly the point that ends at end.
@@ -61,6 +59,6 @@ func (m *machine) reportComparedSoon(fullRead string) {
 		return
 	}
 	m.sys.Event("warning", "machine.compared", fmt.Sprintf("machine %s lost its change tracking before the comparison after its restore was complete. Its copy "+
-		"is correct, but the restore may have left blocks that another program had written to its images. If that is possible, restore it again with a full "+
-		"comparison; see: %s", m.name, shell.Join("weir", "restore", "--help")))
+		"is correct, but the restore may have left blocks that another program had written to its images. If that is possible, restore it again with "+
+		"--compare-first", m.name))
 }

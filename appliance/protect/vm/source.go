@@ -189,6 +189,9 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	defer func() { s.parts = parts{} }() // the firmware takes megabytes
 	inv := s.described
 	s.ran = inv.Running
+	if inv.Paused && r.Requested { // as for the last round of a failback
+		r.Hurry()
+	}
 	restored := slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return s.baselineOf(d.Name, d.Since).restored })
 	r.MaySkip = r.MaySkip && !restored && s.parts.unchanged(ctx, r)
 	switch {
