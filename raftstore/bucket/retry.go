@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/stall"
 )
 
 // bufferedMin is the size above which an upload can appear stalled although it is progressing: network buffers accept
@@ -44,7 +45,7 @@ func try[T any](ctx context.Context, b *Bucket, what string, written int, call f
 		if ended := backoff.Sleep(ctx, wait/2+rand.N(wait/2+1)); ended != nil {
 			return got, fmt.Errorf("%w: %w: %w", ErrUnavailable, ended, err)
 		}
-		if written > bufferedMin && errors.Is(err, errStalled) {
+		if written > bufferedMin && errors.Is(err, stall.ErrStalled) {
 			limit *= 2
 		}
 	}

@@ -16,32 +16,43 @@ type Timer struct {
 	cancel context.CancelCauseFunc
 	limit  time.Duration
 	timer  *time.Timer
-	outer  *Timer // of the work that this work is a part of, or nil
 }
 
-type timerKey struct{}
+type listenerKey struct{}
 
 // WithLimit returns a context that is canceled when no progress has been reported for limit. A deadline of parent still applies.
 // The caller must call Stop.
 func WithLimit(parent context.Context, limit time.Duration) (context.Context, *Timer) {
 	t := &Timer{limit: limit}
-	t.outer, _ = parent.Value(timerKey{}).(*Timer)
 	t.ctx, t.cancel = context.WithCancelCause(parent)
 	t.timer = time.AfterFunc(limit, func() { t.cancel(fmt.Errorf("%w for %v", ErrStalled, limit)) })
-	return context.WithValue(t.ctx, timerKey{}, t), t
+	t.ctx = WithListener(t.ctx, func() { t.timer.Reset(limit) })
+	return t.ctx, t
+}
+
+// WithListener returns a context whose progress is also reported to f, which must be safe for concurrent use.
+func WithListener(parent context.Context, f func()) context.Context {
+	return context.WithValue(parent, listenerKey{}, func() {
+		f()
+		Progress(parent)
+	})
 }
 
 // Progress restarts all limits that ctx has.
 func Progress(ctx context.Context) {
-	if t, ok := ctx.Value(timerKey{}).(*Timer); ok {
-		t.Progress()
+	if report, ok := ctx.Value(listenerKey{}).(func()); ok && ctx.Err() == nil {
+		report()
 	}
 }
 
-// Progress restarts the limit, and those of the parent context.
-func (t *Timer) Progress() {
-	for ; t != nil && t.ctx.Err() == nil; t = t.outer {
-		t.timer.Reset(t.limit)
+// Position is the latest value of a number that changes while work advances.
+type Position uint64
+
+// Update calls Progress if the number has changed.
+func (p *Position) Update(ctx context.Context, now uint64) {
+	if *p != Position(now) {
+		*p = Position(now)
+		Progress(ctx)
 	}
 }
 
@@ -50,17 +61,14 @@ const pollsPerLimit = 8
 
 // Watch counts each change of a position as progress, until the context ends. It calls position from another goroutine.
 func (t *Timer) Watch(position func() uint64) {
-	last := position()
+	last := Position(position())
 	go func() {
 		for tick := time.Tick(t.limit / pollsPerLimit); ; {
 			select {
 			case <-t.ctx.Done():
 				return
 			case <-tick:
-			}
-			if now := position(); now != last {
-				last = now
-				t.Progress()
+				last.Update(t.ctx, position())
 			}
 		}
 	}()

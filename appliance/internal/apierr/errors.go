@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/errkind"
+	"github.com/weirstor/weir/target/stall"
 )
 
 // problems maps each error kind that callers can act on to its API error, and to the rpc error that represents it at a node's port.
@@ -117,6 +118,8 @@ func Timeout(ctx context.Context, reason string) error {
 	}
 	if cause := context.Cause(ctx); errors.Is(cause, api.ErrTimeout) {
 		return fmt.Errorf("%w: %s", cause, reason)
+	} else if errors.Is(cause, stall.ErrStalled) {
+		return fmt.Errorf("%w: %w: %s", api.ErrTimeout, cause, reason)
 	}
 	return fmt.Errorf("%w: %w: %s", api.ErrTimeout, ctx.Err(), reason)
 }

@@ -85,16 +85,13 @@ func (g *Group) HoldSealed(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// snapshotRoundMax is how long a snapshot of a machine waits for its round.
-const snapshotRoundMax = 10 * time.Minute
-
 // sealNamed seals a named point that contains every write before the call. For the copy of a machine, that takes a new round.
 func (g *Group) sealNamed(ctx context.Context, name string) (ident.Seq, error) {
 	if op, adopting := g.Gate.InProgress(gate.Adoption); adopting && g.Protector() == nil { // the volumes still show the previous host's last round
 		return 0, op.Refusal(g.Name)
 	}
 	if p := g.Protector(); p != nil {
-		waiting, cancel := context.WithTimeout(ctx, snapshotRoundMax)
+		waiting, cancel := g.WithRoundLimit(ctx)
 		defer cancel()
 		release, err := p.HoldNewRound(waiting)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
+	"github.com/weirstor/weir/target/stall"
 )
 
 const (
@@ -33,6 +34,7 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 	defer tick.Stop()
 	start := g.Path.Pending().Epochs
 	var told time.Time
+	var sent stall.Position
 	last, began := -1, time.Now()
 	for {
 		if p := g.Path.Ledger().Committed; p.End >= end && g.RemainingHead() == nil {
@@ -48,6 +50,7 @@ func (g *Group) AwaitCommit(ctx context.Context, end ident.Seq, report func(api.
 		start = max(start, pending.Epochs)
 		if pending.Epochs != last || time.Since(told) >= daemon.ProgressInterval {
 			last, told = pending.Epochs, time.Now()
+			sent.Update(ctx, g.sendPosition())
 			report(api.Progress{What: "committing", Done: int64(start - pending.Epochs), Total: int64(start), Unit: "points", Waiting: g.waitingFor(began)})
 		}
 		select {
@@ -86,6 +89,7 @@ func (g *Group) CheckCommitting() error {
 func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.VolumeID, report func(api.Progress)) ([]api.Disk, error) {
 	var failing time.Time // since when a disk has been unreachable; zero if none is
 	var said lastRefusal
+	var written stall.Position
 	why := "disks have not caught up"
 	for {
 		point = g.PointOrResent(point)
@@ -109,6 +113,7 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 			}
 			why = cluster.LaggingDisk(disks, point)
 			report(diskProgress(disks, point))
+			written.Update(ctx, laggingPosition(disks, point))
 		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a timeout of a busy cluster is retried
 			return nil, listErr
 		}

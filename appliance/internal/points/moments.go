@@ -22,6 +22,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
+	"github.com/weirstor/weir/target/stall"
 )
 
 // A moment has no record of its own. It consists of points in several groups that have the same name and the same seal time, to the
@@ -176,40 +177,43 @@ func (s *Catalog) momentOf(ctx context.Context, group, point string) ([]groupPoi
 	return append(others, groupPoint{name, p}), err
 }
 
-// momentTimeout bounds all calls for one moment, of which there are several per group.
+// momentTimeout bounds the search for a moment's points, and then the calls for each of them.
 const momentTimeout = 2 * time.Minute
 
 // Moment implements admin.Moments.
 func (s *Catalog) Moment(ctx context.Context, group, point string) (out api.Moment, err error) {
-	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
-	defer cancel()
+	ctx, timer := stall.WithLimit(ctx, momentTimeout)
+	defer timer.Stop()
 	all, err := s.momentOf(ctx, group, point)
 	for _, p := range all {
+		stall.Progress(ctx)
 		out.Name, out.Points = p.GetName(), append(out.Points, s.describe(p.group, p.PointInfo, false, s.suspectPoints(ctx, p.GetPoint().GetGroup())))
 	}
 	slices.SortFunc(out.Points, func(a, b api.Snapshot) int { return strings.Compare(a.Group, b.Group) })
-	return out, err
+	return out, timer.Explain(err)
 }
 
 // DeleteMoment implements admin.Moments. It deletes the requested point last, so that an interrupted call can be repeated.
 func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
-	ctx, cancel := context.WithTimeout(ctx, momentTimeout)
-	defer cancel()
+	ctx, timer := stall.WithLimit(ctx, momentTimeout)
+	defer timer.Stop()
 	all, err := s.momentOf(ctx, group, point)
-	if err != nil {
-		return err
+	if err == nil {
+		err = s.dropTogether(ctx, all, point)
 	}
-	return s.dropTogether(ctx, all, point)
+	return timer.Explain(err)
 }
 
 // dropTogether deletes the points in order, unless one of them is locked or pinned. label names them in messages.
 func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label string) error {
 	for _, p := range all {
+		stall.Progress(ctx)
 		if err := s.checkDeletable(ctx, p, label); err != nil {
 			return fmt.Errorf("group %s: %w", p.group, err)
 		}
 	}
 	for _, p := range all {
+		stall.Progress(ctx)
 		if err := s.drop(ctx, p); err != nil {
 			return fmt.Errorf("group %s: %w", p.group, err)
 		}

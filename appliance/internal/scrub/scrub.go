@@ -22,8 +22,8 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// scrubTimeout bounds a scrub of the whole cluster.
-const scrubTimeout = 7 * 24 * time.Hour
+// scrubTimeout is never reached. Without a deadline, a node would end the scrub after a minute.
+const scrubTimeout = 10 * 365 * 24 * time.Hour
 
 // Scrubber has the gateway and the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica
 // can repair. It also watches the results of the nodes' scheduled scrubs.

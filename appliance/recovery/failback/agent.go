@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/stall"
 )
 
 // The intervals between two exchanges. A result is sent at once.
@@ -202,9 +203,22 @@ func (a *Agent) do(ctx context.Context, at *attempt) (Result, error) {
 		}
 	}
 	began := time.Now()
+	var steps int64
+	stepLocked := func() {
+		steps++
+		at.update.Steps = steps
+	}
+	ctx = stall.WithListener(ctx, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		stepLocked()
+	})
 	return a.execute(ctx, at.order, func(p api.Progress) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
+		if p.Done != at.update.Done {
+			stepLocked()
+		}
 		at.update.Done, at.update.Total = p.Done, p.Total
 		if time.Since(began) > progressInterval && at.update.Error != "" { // the retry has got past the error
 			at.update.Error, at.urgent = "", true

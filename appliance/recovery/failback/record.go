@@ -23,6 +23,7 @@ type Record struct {
 
 	Started  time.Time `json:"started"`
 	Stopping time.Time `json:"stopping,omitzero"` // from then on, machines may be off
+	Advanced time.Time `json:"advanced,omitzero"` // when a task of the downtime last reported more Steps
 	Switched time.Time `json:"switched,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"`
 	Canceled string    `json:"canceled,omitempty"` // the reason
@@ -93,6 +94,8 @@ type Activity struct {
 	Total        int64  `json:"total,omitempty"`
 	Error        string `json:"error,omitempty"`
 	Unauthorized bool   `json:"unauthorized,omitempty"` // the task waits for a Permit
+
+	Steps int64 `json:"steps,omitempty"` // signs of progress in one attempt; a record keeps the most, so that failing retries do not count
 }
 
 func (m *Machine) has(t Task) bool { return !m.Done[t].IsZero() }
@@ -140,6 +143,11 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 			m.Activity = map[Role]Activity{}
 		}
 		u.Error = clip(u.Error)
+		if most := m.Activity[role].Steps; u.Steps > most && (u.Task == Seal || u.Task == Finish) {
+			r.Advanced = now
+		} else {
+			u.Steps = most
+		}
 		m.Activity[role] = u.Activity
 		return
 	}
@@ -195,7 +203,7 @@ func (r *Record) advance(now time.Time) {
 		r.Switched = now
 	case r.Stopping.IsZero():
 		r.beginStopping(now)
-	case now.Sub(r.latest(CatchUp, Stop, Seal, Finish)) > patience:
+	case now.Sub(r.latest(CatchUp, Stop, Seal, Finish)) > patience && now.Sub(r.Advanced) > patience:
 		r.cancel(fmt.Sprintf("there was no progress for %.0f minutes while the machines were being shut down; %s", patience.Minutes(), r.unfinished(now)))
 	}
 }

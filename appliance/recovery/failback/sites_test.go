@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/stall"
 )
 
 // simulatedVM counts writes in place of storing them.
@@ -19,6 +20,7 @@ type simulatedVM struct {
 	written, head, image uint64 // at the standby site, in the newest point, and in the images at home
 	deaf                 bool   // it ignores the request to shut down
 	unfit, broken        bool   // at home, its preflight or its start fails
+	sealTime             time.Duration
 	rechecks             int
 	startedAt            time.Time
 
@@ -335,7 +337,15 @@ func (h host) Stop(ctx context.Context, p Permit) error {
 	return err
 }
 
-func (h host) Seal(ctx context.Context, p Permit) (api.Point, error) { return h.Round(ctx, p) }
+func (h host) Seal(ctx context.Context, p Permit) (api.Point, error) {
+	var left time.Duration
+	h.locked(func() { left = h.vms[p.Group].sealTime })
+	for ; left > 0; left -= time.Minute {
+		time.Sleep(time.Minute)
+		stall.Progress(ctx)
+	}
+	return h.Round(ctx, p)
+}
 
 func (h host) Resume(_ context.Context, p Permit) error {
 	return h.effect(p.Group, func(v *simulatedVM) {

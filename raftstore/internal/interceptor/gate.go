@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -26,9 +25,7 @@ import (
 )
 
 const (
-	callTimeout = 60 * time.Second // for callers that set no deadline
-	waitTimeout = 10 * time.Minute // the same for WaitPoint and VerifyDisk
-	ownerPoll   = 250 * time.Millisecond
+	ownerPoll = 250 * time.Millisecond
 	// ownerAliveAfter is how long after a takeover request the owner must still call to count as running. Its last calls may be
 	// in flight when it dies.
 	ownerAliveAfter = 3 * time.Second
@@ -183,19 +180,9 @@ func (g *Gate) Intercept(ctx context.Context, req any, info *grpc.UnaryServerInf
 	if err != nil {
 		return nil, rpc.ToStatus(fmt.Errorf("%w: %w", rpc.ErrBadRequest, err))
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := withDefaultDeadline(ctx, info.FullMethod)
 	defer cancel()
 	defer context.AfterFunc(g.ctx, cancel)()
-	if _, ok := ctx.Deadline(); !ok {
-		limit := callTimeout
-		if slices.Contains([]string{rpc.Provider_WaitPoint_FullMethodName, rpc.Provider_VerifyDisk_FullMethodName,
-			rpc.Points_RepairDisk_FullMethodName}, info.FullMethod) {
-			limit = waitTimeout
-		}
-		var done context.CancelFunc
-		ctx, done = context.WithTimeout(ctx, limit)
-		defer done()
-	}
 	reply, err = g.handle(ctx, info.FullMethod, req, handle)
 	rpc.SendAddressBook(ctx, g.raft.Addresses)
 	if err != nil {

@@ -65,7 +65,9 @@ func (c Components) newPoint(ctx context.Context, p failback.Permit) (api.Point,
 	if err != nil {
 		return api.Point{}, err
 	}
-	release, err := g.Protector().HoldNewRound(ctx)
+	waiting, stop := g.WithRoundLimit(ctx)
+	defer stop()
+	release, err := g.Protector().HoldNewRound(waiting)
 	if err != nil {
 		return api.Point{}, err
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/stall"
 )
 
 // cutover performs the steps of a cutover on a gateway.
@@ -43,11 +44,9 @@ func NewCutover(g *group.Group, m *migrate.Migration, report func(api.Progress))
 }
 
 const (
-	drainMax    = 30 * time.Minute // the longest time for which hosts are throttled
+	drainMax    = 30 * time.Minute // without progress
 	drainPoints = 64               // number of recent points that are searched for an ingested one
 )
-
-var errDrained = fmt.Errorf("hosts were throttled for %s", drainMax)
 
 // Drain replicates the backlog in rounds while hosts keep writing. Each round sends what was written during the previous one, like
 // the pre-copy phase of a VM migration. Hosts that write faster than the link are throttled, until the cutover ends or the quiesce
@@ -68,8 +67,8 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 		}
 	}
 	whole := ctx
-	ctx, cancel := context.WithTimeoutCause(whole, drainMax, errDrained)
-	defer cancel()
+	ctx, timer := stall.WithLimit(whole, drainMax)
+	defer timer.Stop()
 	c.throttle(c.g.Path.Pending().Epochs > 1) // one epoch is always in flight
 	var rounds convergence
 	for {
@@ -149,7 +148,9 @@ func (c *cutover) checkDestinations(ctx context.Context, disks []migrate.Disk) (
 func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 	if p := c.g.Protector(); p != nil {
 		c.report(api.Progress{What: "copying the machine's changes while it still runs"})
-		if err := p.CatchUp(ctx); err != nil {
+		waiting, stop := c.g.WithRoundLimit(ctx)
+		err := p.CatchUp(waiting)
+		if stop(); err != nil {
 			return err
 		}
 	}
@@ -174,14 +175,21 @@ func (c *cutover) drainRound(ctx context.Context, disks []migrate.Disk) error {
 
 // awaitIngest waits until the provider has verified point or a later one.
 func (c *cutover) awaitIngest(ctx context.Context, point ident.Point) error {
+	var verified stall.Position
 	for {
 		r, err := c.g.Cluster.Calls.Points(ctx, &rpc.PointsRequest{Group: point.Group.UUID[:], Limit: drainPoints})
 		if err != nil {
 			return apierr.FromCluster(err)
 		}
-		if slices.ContainsFunc(r.GetPoints(), func(p *rpc.PointInfo) bool { return p.GetVerified() && p.GetPoint().GetEnd() >= uint64(point.End) }) {
-			return nil
+		var newest uint64
+		for _, p := range r.GetPoints() {
+			if end := p.GetPoint().GetEnd(); p.GetVerified() && end >= uint64(point.End) {
+				return nil
+			} else if p.GetVerified() {
+				newest = max(newest, end)
+			}
 		}
+		verified.Update(ctx, newest)
 		if backoff.Sleep(ctx, cluster.IngestPoll) != nil {
 			return apierr.Timeout(ctx, "the provider has not ingested the committed points")
 		}
@@ -218,7 +226,7 @@ func (c *cutover) Hold(context.Context) error {
 
 // Commit seals the writes before the hold as a named point, and waits until that point is committed and on every disk.
 func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, holdMax, errHeld)
+	ctx, cancel := c.withHoldLimit(ctx)
 	defer cancel()
 	var point string
 	err := c.g.UnlessRefused(ctx, func(ctx context.Context) (err error) {
@@ -231,10 +239,13 @@ func (c *cutover) Commit(ctx context.Context, disks []migrate.Disk) (string, err
 // explainTimeout adds the cause and advice to err if ctx ended because of drainMax or holdMax.
 func explainTimeout(ctx context.Context, group string, err error) error {
 	cause := context.Cause(ctx)
-	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, errDrained) {
+	if err == nil || !errors.Is(cause, errHeld) && !errors.Is(cause, stall.ErrStalled) {
 		return err
 	}
-	return api.Advise(fmt.Errorf("%w: %w", cause, err),
+	if !errors.Is(err, cause) {
+		err = fmt.Errorf("%w: %w", cause, err)
+	}
+	return api.Advise(err,
 		"to see what slows it down, run: weir group lag%s; cut over when the estimated pause is shorter; to see the estimate, run: weir migrate status%[1]s",
 		api.GroupArgument(group))
 }
@@ -243,6 +254,15 @@ func explainTimeout(ctx context.Context, group string, err error) error {
 const holdMax = 5 * time.Minute
 
 var errHeld = fmt.Errorf("writes have waited for %s", holdMax)
+
+// withHoldLimit applies holdMax. A protected machine has no host that waits, so only the time without progress counts.
+func (c *cutover) withHoldLimit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.g.Protector() == nil {
+		return context.WithTimeoutCause(ctx, holdMax, errHeld)
+	}
+	ctx, timer := stall.WithLimit(ctx, holdMax)
+	return ctx, timer.Stop
+}
 
 func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, error) {
 	if err := c.covers(ctx, disks); err != nil { // the gate keeps volumes from being added
