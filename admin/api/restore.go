@@ -20,6 +20,8 @@ type MachineRestore struct {
 	Only    string `json:"only,omitempty" doc:"restore only these disks, separated by commas, such as vdb,vdc"`
 	Start   bool   `json:"start,omitempty" doc:"start the VM afterwards"`
 	Libvirt string `json:"libvirt,omitempty" doc:"URI of the daemon, for a machine that this gateway does not protect yet"`
+
+	CompareFirst bool `json:"compare_first,omitempty" doc:"compare the whole disks with the point while the VM is off, instead of relying on change tracking"`
 }
 
 // OnlyDisks returns the names in Only. That field is not a slice, because programs may compare requests with ==.
@@ -70,4 +72,7 @@ type MachineRestored struct {
 
 	Started     bool   `json:"started,omitempty"`
 	AdoptedFrom string `json:"adopted_from,omitempty" doc:"the gateway from which this one takes the machine over"`
+
+	Compared     int64 `json:"compared_bytes,omitempty" doc:"how much of the images was compared with the point"`
+	CompareLater bool  `json:"compare_later,omitempty" doc:"the restore has relied on change tracking, and the rest of the disks is compared in the background"`
 }

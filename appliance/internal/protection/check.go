@@ -132,7 +132,11 @@ func (m *machine) noteDifferenceLocked(r *round, found api.RoundDifference) erro
 		return m.change(func(rec *record) { rec.forget(found.Disk, "the copy of disk "+found.Disk+" is damaged") })
 	}
 	suspect := api.SuspectPoints{After: m.checks.Load().compared(m.stored.Load().Disks), Found: m.sys.Now().UTC(), Disk: found.Disk, Off: found.Chunks[i].Off}
-	m.sys.Event("error", "machine.differs", fmt.Sprintf("machine %s: %s. The next round compares and repairs all disks", m.name, suspect.Text()))
+	text := fmt.Sprintf("machine %s: %s. The next round compares and repairs all disks", m.name, suspect.Text())
+	if m.checks.Load().comparingSoon() {
+		text += ". The machine's restore or failback may have missed that change, which is still on its disk; to remove it, use weir restore with --compare-first"
+	}
+	m.sys.Event("error", "machine.differs", text)
 	err := m.changeChecksLocked(func(c *checkRecord) {
 		// Without coverage, everything is checked again, even if a crash prevents the change of the record below.
 		c.Coverage, c.Verified, c.Suspect = nil, false, slices.Concat(c.Suspect, []api.SuspectPoints{suspect})

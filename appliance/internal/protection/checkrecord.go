@@ -49,7 +49,7 @@ func (c *checkRecord) compared(disks []diskRecord) (oldest time.Time) {
 	for _, d := range disks {
 		switch have, ok := c.coverageOf(d.Volume, d.Size); {
 		case d.Removed:
-		case !ok:
+		case !ok || have.Spans[0].At.IsZero():
 			return time.Time{}
 		case oldest.IsZero() || have.Spans[0].At.Before(oldest):
 			oldest = have.Spans[0].At

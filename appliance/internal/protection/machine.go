@@ -63,6 +63,8 @@ type machine struct {
 
 	pointFirst bool // no round was sealed since compareSoon, and the next one must not wait for a check
 
+	inherited atomic.Pointer[inheritedTracking] // for the next round only
+
 	copyWarnings []string // of the latest definition
 
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu

@@ -17,11 +17,24 @@ func (s *Service) RoundsAt(name string, end uint64) (map[string]string, error) {
 	if r.Last == nil || end < r.Last.End || end > uint64(m.path.LastSeq()) || m.path.RoundOpen() { // a snapshot's name may follow its round
 		return nil, fmt.Errorf("the copy of machine %s has changed since point %d", name, end)
 	}
+	return r.rounds(), nil
+}
+
+// Rounds is like RoundsAt for the last sealed round. It returns nil for an unknown machine.
+func (s *Service) Rounds(name string) map[string]string {
+	m, err := s.find(name)
+	if err != nil {
+		return nil
+	}
+	return m.stored.Load().rounds()
+}
+
+func (r *record) rounds() map[string]string {
 	since := map[string]string{}
 	for _, d := range r.Disks {
 		since[d.Name] = d.Since
 	}
-	return since, nil
+	return since
 }
 
 // CompareSoon has the rounds after the next one check all of a machine's disks in their spare time. The request survives a restart.

@@ -130,6 +130,9 @@ func (m *machine) tryBegin(ctx context.Context, groups volumeNames, in api.Round
 		}
 		r.volumes[d.Name], out.Disks = v, append(out.Disks, m.stored.Load().plan(d, v))
 	}
+	if err := m.applyInheritedLocked(r, out.Disks); err != nil {
+		return api.Round{}, nil, err
+	}
 	r.stalled = m.path.Stalled()
 	r.unsent.Store(m.unsentBytes())
 	out.MaySkip = !m.path.RoundOpen() && m.stored.Load().Last != nil

@@ -108,6 +108,9 @@ func (s *Service) protect(ctx context.Context, machine string, in api.VMProtect,
 	return p, err
 }
 
+// newOwner returns a value for vm.Config.Owner.
+func newOwner() string { return fmt.Sprintf("%08x", rand.Uint32()) }
+
 // startProtector starts or replaces the protector of a machine. The caller holds mu.
 func (s *Service) startProtector(ctx context.Context, machine string, in api.VMProtect, config vm.Config) (api.Protection, error) {
 	r, old := record{Config: config}, s.active(machine)
@@ -137,7 +140,7 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	if old != nil && old.Identity != r.Identity || continues && before.Kind != api.SourceVM {
 		return api.Protection{}, api.Advise(fmt.Errorf("%w: the name %s belongs to another protected machine", api.ErrConflict, machine), "choose another name with --as")
 	}
-	r.Owner = fmt.Sprintf("%08x", rand.Uint32())
+	r.Owner = newOwner()
 	if old != nil {
 		r.Owner = old.Owner
 	}
@@ -162,6 +165,9 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	p, err := s.protections.StartProtection(ctx, machine, start)
 	if err == nil && in.Reuse {
 		err = s.protections.InheritSuspect(ctx, machine)
+	}
+	if err == nil && old == nil {
+		err = s.inheritTracking(machine, &r)
 	}
 	if err == nil {
 		err = store(s, machine, recordName, r)

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -22,6 +23,8 @@ type Protections interface {
 	protect.Target
 	CheckSettings(in api.ProtectionStart) error
 	CompareSoon(machine string) error
+	InheritTracking(machine string, since map[string]string, states map[string]leaf.State) error
+	Rounds(machine string) map[string]string
 	RoundsAt(machine string, end uint64) (map[string]string, error)
 	EndedBeforeRestore(home *group.Home) bool
 	InheritSuspect(ctx context.Context, machine string) error
@@ -58,8 +61,9 @@ type Service struct {
 
 	pausedBlind map[string]bool // the UUIDs of the VMs that a site guard has paused without the cluster, in their present run
 
-	homes   sync.Map // the cachedHome of each protected machine
-	scratch scratchUse
+	homes    sync.Map // the cachedHome of each protected machine
+	returned sync.Map // each returnedVM, by UUID
+	scratch  scratchUse
 
 	changed     chan struct{} // signalled when a scan is due
 	unprotected atomic.Pointer[[]api.UnprotectedVM]

@@ -34,6 +34,15 @@ func (s *Service) TrackStart(ctx context.Context, machine string) error {
 // CompareSoon has the rounds after the next one compare the whole machine with its copy, in the time between recovery points.
 func (s *Service) CompareSoon(machine string) error { return s.protections.CompareSoon(machine) }
 
+// WhyFullRead returns why the next round of a machine would read a whole disk, or "".
+func (s *Service) WhyFullRead(ctx context.Context, machine string) string {
+	source, err := s.activeSource(machine)
+	if err != nil {
+		return err.Error()
+	}
+	return source.WhyFullRead(ctx, s.protections.Rounds(machine))
+}
+
 func (s *Service) activeSource(machine string) (*vm.Source, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -84,3 +84,17 @@ func wholeChunks(set ranges.Set) ranges.Set {
 	}
 	return ranges.Union(out)
 }
+
+// ExpectStart is like NoteWritten and TrackStart for a VM that has no Source yet, and whose disks have no changed ranges. A later Source
+// with the same owner finds the bitmaps if the gateway names the IDs in since as the rounds that the copies descend from.
+func ExpectStart(ctx context.Context, c Config, disks map[string]Written) (since map[string]string, track func(context.Context) error, unknown error) {
+	s, since := &Source{config: c}, map[string]string{}
+	for name := range disks {
+		since[name] = "untracked" // no bitmap has this name
+	}
+	unknown = s.NoteWritten(ctx, since, disks)
+	for name, round := range since {
+		since[name] = s.trackedSince(name, round)
+	}
+	return since, s.TrackStart, unknown
+}

@@ -103,7 +103,7 @@ func (j *job) examine(ctx context.Context, d *disk) error {
 		}
 		d.stamp = stampOf(d.chain)
 	}
-	if !inUse && s.Format == "qcow2" && !d.holds(j.since) {
+	if !inUse && s.Format == "qcow2" && !d.holds(j.since) && !j.fetched.sound[identify(s.Path)] {
 		if damage, err := j.findDamage(ctx, d); err != nil {
 			return j.cannotOpen(ctx, d, err)
 		} else if damage != "" {

@@ -21,6 +21,7 @@ type Plan struct {
 	Domain  string
 	Missing bool // the domain is created
 	Running bool
+	Paused  bool   // by a user
 	Guarded bool   // an earlier Sync has not been released
 	Stamp   string // changes when a protected image is written, whatever the point; meaningless while the VM runs or is guarded
 	Disks   []api.RestoredDisk
@@ -36,6 +37,10 @@ type Plan struct {
 	memory     uint64 // bytes that the start would take
 	// Replaced has the present names of the disks whose images are missing or damaged.
 	Replaced []string
+
+	// HaltError says why Halt cannot stop the running VM. Only Inspect sets it.
+	HaltError error
+	examined  []*disk
 }
 
 // job is a Plan with everything that is needed to carry it out.
@@ -53,6 +58,7 @@ type job struct {
 	decrypted bool          // the models are a standby site's copies of encrypted disks
 
 	since    Result // Options.Since
+	fetched  Prefetched
 	journal  *Journal
 	session  *Session
 	headers  map[string]headers // by source
@@ -73,6 +79,7 @@ type disk struct {
 	chain    vm.Chain
 	stamp    string // of the chain; empty if the VM runs or the image has none
 	newSize  int64  // of the image
+	holes    int64  // bytes that the image is known not to store; only from Inspect
 	direct   bool   // qemu-nbd can read it
 
 	damaged  vm.Storage // the image that a new one replaces, if qemu-nbd may be able to read it
@@ -85,6 +92,8 @@ type disk struct {
 	difference *blocksync.Difference
 	lost       ranges.Set
 	written    int64
+	assumed    bool // the difference relies on a Baseline
+	untracked  bool // the image has turned out to differ from the Baseline
 }
 
 // Inspect returns what Sync would do, or why it would refuse. It changes nothing, locks no image, and works while the VM runs.
@@ -106,6 +115,10 @@ func (j *job) inspect(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	j.examined, j.Paused = j.disks, j.domain.paused()
+	if j.Running {
+		j.HaltError = j.target.withDomain(ctx, j.target.checkHaltable)
 	}
 	return j.target.withLibvirt(ctx, j.checkHost)
 }

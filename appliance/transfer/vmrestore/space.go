@@ -28,6 +28,7 @@ func (j *job) estimateSpace(ctx context.Context) error {
 			continue // the VM may be changing its metadata
 		}
 		used := image.allocated().Len()
+		d.holes = image.size - used
 		if used >= d.newSize {
 			continue
 		}

@@ -24,6 +24,10 @@ type Options struct {
 	Since Result
 	// Stamp is a Plan.Stamp. Sync refuses a domain without the guard whose images were written since.
 	Stamp string
+	// Baseline is the content of the images that have Stamp. It may be nil, and is ignored for a domain with the guard.
+	Baseline *Baseline
+	// Fetched is the result of Prefetch.
+	Fetched Prefetched
 	// Session keeps the disks open for the next Sync. Without it, a network disk is compared in full each time.
 	Session *Session
 	// Recheck compares devices and network disks in full, because a write by another host leaves no trace on this one.
@@ -43,6 +47,11 @@ type Result struct {
 	Written  int64                 `json:"written"`          // bytes
 	Received int64                 `json:"received"`         // compressed bytes
 	Lost     api.VolumeRanges      `json:"lost,omitempty"`
+
+	Assumed   bool     `json:"-"` // only the Baseline vouches for some blocks
+	Untracked []string `json:"-"` // the disks that differed from the Baseline, and were therefore compared in full
+
+	paths map[string]string // from knownImages
 }
 
 // ImageState identifies the content of an image.
@@ -69,13 +78,16 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	}
 	opt.Session.mu.Lock()
 	defer opt.Session.mu.Unlock()
-	j := &job{target: t, point: p, session: opt.Session, since: opt.Since, journal: opt.Journal}
+	j := &job{target: t, point: p, session: opt.Session, since: opt.Since, journal: opt.Journal, fetched: opt.Fetched}
 	defer j.close()
 	if err := j.plan(ctx); err != nil {
 		return Result{}, err
 	}
 	if j.Running || !j.Guarded && opt.Stamp != "" && opt.Stamp != j.Stamp {
 		return Result{}, j.changedError()
+	}
+	if j.Guarded || opt.Stamp == "" {
+		opt.Baseline = nil
 	}
 	if err := j.checkConfirmed(); err != nil {
 		return Result{}, err
@@ -158,7 +170,9 @@ func (j *job) nearOf(ctx context.Context, d *disk) blocksync.Reader {
 	case j.target.CopyOf != "":
 		other, _ = OpenDisk(ctx, Target{Libvirt: j.target.Libvirt, UUID: j.target.CopyOf}, d.Name)
 	}
-	if other == nil {
+	if cache := j.fetched.caches[d.Name]; cache != nil && other == nil {
+		return cache
+	} else if other == nil {
 		return d.Near
 	}
 	j.cleanups = append(j.cleanups, other.Close)
@@ -195,6 +209,9 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	if err != nil {
 		return err
 	}
+	if opt.Baseline.proves(d) {
+		return opt.Baseline.compare(ctx, j.point, d, image)
+	}
 	if !d.holds(opt.Since) || opt.Recheck && (!d.isFile() || d.unstamped()) {
 		return d.compareAll(ctx, image, opt.Progress)
 	}
@@ -211,7 +228,7 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 }
 
 func (d *disk) compareAll(ctx context.Context, image *Image, progress progressFunc) (err error) {
-	d.lost = nil
+	d.lost, d.untracked, d.assumed = nil, d.assumed, false
 	d.difference, err = d.source.Compare(ctx, image, func(off int64) { progress.report("comparing", d, off, d.Volume.GetSize()) })
 	return err
 }
@@ -308,7 +325,7 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Point: point, Images: map[string]ImageState{}}
+	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.knownImages(opt.Baseline)}
 	for _, d := range j.disks {
 		for _, path := range d.chain.Own {
 			if err := syncFile(path); err != nil {
@@ -322,6 +339,10 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 		}
 		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
+		r.Assumed = r.Assumed || d.assumed
+		if d.untracked {
+			r.Untracked = append(r.Untracked, d.Name)
+		}
 	}
 	// A revert to a libvirt snapshot replaces the definition, and so does a tool that manages the host.
 	if guarded, err := Guarded(ctx, j.target); err != nil || !guarded {

@@ -15,9 +15,11 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -84,6 +86,19 @@ func (s *images) closeAll() {
 func (c *copyState) close() {
 	c.session.Close()
 	c.record = nil
+}
+
+// finish closes the images, and describes those whose content is known. After a restart of the gateway, none is.
+func (c *copyState) finish() (disks map[string]vm.Written, states map[string]leaf.State) {
+	r := c.record
+	if c.close(); r == nil {
+		return nil, nil
+	}
+	states = map[string]leaf.State{}
+	for name, image := range r.Synced.Images {
+		states[name] = image.State
+	}
+	return r.Synced.Stamps(), states
 }
 
 // replacePin releases the earlier pin. unpin may be nil.

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/machine/power"
 	"github.com/weirstor/weir/appliance/recovery/failback"
-	"github.com/weirstor/weir/appliance/recovery/failback/power"
 	"github.com/weirstor/weir/target/backoff"
 )
 

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/vms"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -91,7 +92,7 @@ func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error
 	if err := s.checkAtHome(ctx, p.Group, s.Proc.CertName); err != nil {
 		return err
 	}
-	s.copyOf(p.Group).close()
+	disks, states := s.copyOf(p.Group).finish()
 	if err := s.clearMark(ctx, p); err != nil {
 		return err
 	}
@@ -106,7 +107,7 @@ func (s *images) Release(ctx context.Context, p failback.Permit, run bool) error
 	if err := s.VMs.AllowStart(ctx, p.Machine); err != nil || !run {
 		return err
 	}
-	return domainOf(p.Domain).Start(ctx)
+	return s.VMs.StartReturned(ctx, vm.Config{Libvirt: p.Domain.Libvirt, UUID: p.Domain.UUID, Exclude: p.Domain.Exclude}, disks, states)
 }
 
 func (s *images) Retract(ctx context.Context, p failback.Permit) (running bool, _ error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -61,6 +62,7 @@ type Components struct {
 		Home(machine string) *rpc.MachineHome
 		ScratchFor(machine, libvirt string) string
 		KnownDomain(machine string) string
+		StartReturned(ctx context.Context, c vm.Config, disks map[string]vm.Written, states map[string]leaf.State) error
 		AllowStart(ctx context.Context, machine string) error
 		Adopt(ctx context.Context, a vms.Adoption, report func(api.Progress)) (api.Protection, error)
 		Drop(ctx context.Context, machine string) error

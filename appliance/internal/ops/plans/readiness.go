@@ -176,6 +176,7 @@ func (f *findings) warn(format string, args ...any) {
 
 func (f *findings) checkVolumes(group string, g *rpc.GroupStatus, disks []api.Disk, node string) {
 	var without []string
+	var compared int64
 	for _, v := range g.GetVolumes() {
 		usable := slices.DeleteFunc(slices.Clone(disks), func(d api.Disk) bool {
 			return d.GroupID != describe.UUID(g.GetGroup()) || d.VolumeID != describe.UUID(v.GetVolume()) || !describe.UsableDisk(d.State)
@@ -188,7 +189,13 @@ func (f *findings) checkVolumes(group string, g *rpc.GroupStatus, disks []api.Di
 		case len(usable) > 0 && !slices.ContainsFunc(usable, func(d api.Disk) bool { return reachable(d.Kind, d.Node, node) }):
 			f.problem("The standby disk of volume %s of %s is on node %s, where the hypervisors of node %s cannot open it. Add one on node %[4]s.",
 				v.GetName(), group, usable[0].Node, node)
+		case slices.ContainsFunc(usable, func(d api.Disk) bool { return hostconfig.DiskKind(d.Kind) != hostconfig.File }):
+			compared += v.GetSize()
 		}
+	}
+	if compared > 0 {
+		f.warn("A failover reads the block devices and NBD exports of %s in full before it starts the machine, which takes %s. "+
+			"If nothing else can have written to them, weir failover --skip-compare saves that time.", group, describe.ReadTime(compared))
 	}
 	if len(without) > 0 {
 		f.warn("%s has no usable standby disk for %s. A failover uses a clone instead, but a move needs the disk.", group, strings.Join(without, ", "))

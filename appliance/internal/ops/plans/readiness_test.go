@@ -55,6 +55,16 @@ func TestReadinessProblems(t *testing.T) {
 			s.t.Error(got.Readiness, err)
 		}
 	})
+	scenario(t, "time to read block devices", func(s *fakeSite) {
+		s.db.Volumes[0].Size = 2 << 40
+		for kind, want := range map[string]bool{"raw": false, "block": true, "nbd": true} {
+			s.disks[0].Kind = kind
+			got, err := s.service.CheckPlan(s.t.Context(), "shop")
+			if err != nil || !got.Readiness.Ready() || strings.Contains(fmt.Sprint(got.Readiness.Warnings), "about 2h54m46s for 2.0 TiB") != want {
+				s.t.Error(kind, got.Readiness, err)
+			}
+		}
+	})
 	scenario(t, "access rules", func(s *fakeSite) {
 		s.service.MissingRule = func(group, _ ident.UUID, _ bool) string {
 			if bytes.Equal(group[:], s.db.Group) {

@@ -51,6 +51,16 @@ func (s *Service) find(ctx context.Context, name, point, digest string) (m machi
 	if point == "" {
 		return m, api.At("point", fmt.Errorf("%w: a restore needs a recovery point", api.ErrInvalid))
 	}
+	if m, err = s.findProtected(name); err != nil {
+		return m, err
+	}
+	err = m.load(ctx, point, digest)
+	m.point.Known = s.vms.KnownDomain(m.name)
+	return m, err
+}
+
+// findProtected returns a machine as far as this gateway knows it.
+func (s *Service) findProtected(name string) (m machine, err error) {
 	m.group, err = s.groups.Find(name)
 	if err == nil {
 		m.status, err = s.protections.Protection(m.group.Name)
@@ -63,9 +73,7 @@ func (s *Service) find(ctx context.Context, name, point, digest string) (m machi
 	}
 	m.name, m.id, m.proc, m.cluster = m.group.Name, m.group.Path.ID(), s.proc, m.group.Cluster
 	m.source, _ = s.vms.Source(m.name)
-	err = m.load(ctx, point, digest)
-	m.point.Known = s.vms.KnownDomain(m.name)
-	return m, err
+	return m, nil
 }
 
 // findRecorded looks up the machine and the point of a record.

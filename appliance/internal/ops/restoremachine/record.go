@@ -29,6 +29,7 @@ type record struct {
 	Start    bool `json:"start,omitempty"`
 	Torn     bool `json:"torn,omitempty"`     // the disks may have been half-written before this restore
 	Canceled bool `json:"canceled,omitempty"` // nothing was written, and only the mark has yet to be removed
+	Resume   bool `json:"resume,omitempty"`   // with Canceled or Written: the restore may have paused the VM
 }
 
 // ofServer reports that a rescue system writes the disks. The UUID of the target is then that of the group.

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
@@ -18,9 +17,6 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// shutdownPatience is how long a guest may take to shut down.
-const shutdownPatience = time.Minute
-
 // request is a request to restore a VM.
 type request struct {
 	api.MachineRestore
@@ -28,8 +24,9 @@ type request struct {
 	foreign bool // see Service.target
 	record  record
 	plan    vmrestore.Plan
-	save    bool // record.Undo has yet to be taken
-	stopped bool // this request has shut the VM down
+	save    bool              // record.Undo has yet to be taken
+	stopped bool              // this request has shut the VM down
+	known   vmrestore.Options // its Baseline and Fetched, which no record keeps
 	result  api.MachineRestored
 
 	adoptedFrom string // the gateway from which the request takes the machine over
@@ -58,7 +55,9 @@ func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRest
 	switch {
 	case err != nil:
 	case in.DryRun:
-		q.result.Written, err = q.estimate(ctx)
+		if q.result.Written, err = q.estimate(ctx); err == nil {
+			err = s.noteFullReads(ctx, q)
+		}
 	case q.plan.Running && !in.Stop:
 		err = api.Advise(fmt.Errorf("%w: VM %s is running, and was not changed", api.ErrConflict, q.plan.Domain), "shut it down, or add --stop")
 	case q.plan.Confirmation != "" && q.plan.Confirmation != in.Confirm: // before a takeover
@@ -212,14 +211,16 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 	if err := s.pin(ctx, q.record); err != nil {
 		return err
 	}
+	defer func() { q.known.Fetched.Close() }()
 	if err := s.prepare(ctx, q, report); err != nil {
 		return q.offerStart(ctx, err)
 	}
-	written, err := s.write(ctx, q.machine, q.record, report)
+	written, err := s.write(ctx, q.machine, q.record, q.known, report)
 	if err != nil {
 		return q.offerStart(ctx, s.explainFailure(ctx, q.record, err))
 	}
 	q.result.Written, q.result.Received, q.result.Lost = written.Written, written.Received, written.Lost
+	q.result.Compared, q.result.CompareLater = written.Compared, written.Assumed
 	err = s.start(ctx, q.record)
 	q.result.Started = q.Start && err == nil
 	return err
@@ -233,32 +234,4 @@ func (q *request) offerStart(ctx context.Context, failure error) error {
 	}
 	return api.Advise(failure, "%s", strings.TrimSpace(api.Steps(api.ProblemOf(failure).Action,
 		api.Step("the restore has shut the VM down; to start it as it is", shell.Join("virsh", "--connect", t.Libvirt, "start", t.Name)))))
-}
-
-// prepare stops the VM, saves its state, and stores the record.
-func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progress)) error {
-	if q.plan.Running {
-		report(api.Progress{What: "shutting down VM " + q.plan.Domain})
-		if err := vmrestore.Stop(ctx, q.record.Target, shutdownPatience); err != nil {
-			return fmt.Errorf("stopping VM %s: %w", q.plan.Domain, err)
-		}
-		q.stopped = true
-	}
-	if q.record.Target.Returned {
-		if err := vmrestore.ForgetMigration(ctx, q.record.Target); err != nil {
-			return err
-		}
-	}
-	if err := s.plan(ctx, q); err != nil { // the VM has stopped, or a worker may have changed it
-		return err
-	}
-	q.result.Running = q.stopped
-	if q.save {
-		report(api.Progress{What: "saving the present state as snapshot " + q.record.Undo})
-		if err := s.saveState(ctx, q); err != nil {
-			return api.Advise(fmt.Errorf("VM %s is shut off and unchanged, because its present state cannot be saved: %w", q.plan.Domain, err),
-				"remove the cause, or "+noUndoAdvice)
-		}
-	}
-	return s.store(q.record)
 }

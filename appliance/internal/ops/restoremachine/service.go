@@ -35,6 +35,10 @@ type VMs interface {
 	AwaitsRestore(machine string) bool
 	BeginSave(machine string, lost []string, last api.MachineDefinition) (end func(), err error)
 	NoteRestored(machine string) error
+	NoteWritten(ctx context.Context, machine string, end uint64, disks map[string]vm.Written) error
+	TrackStart(ctx context.Context, machine string) error
+	CompareSoon(machine string) error
+	WhyFullRead(ctx context.Context, machine string) string
 }
 
 // PointNames names recovery points.

@@ -1,7 +1,6 @@
 package restoremachine
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -36,9 +35,10 @@ func (s *Service) checkSavable(m machine) error {
 	return m.group.CheckReplicating()
 }
 
-// saveState takes the undo snapshot. It does not read the missing and damaged images, none of which the restore overwrites.
-func (s *Service) saveState(ctx context.Context, q *request) error {
+// saveState takes the undo snapshot, and makes it the baseline. It does not read the missing and damaged images, none of which the restore overwrites.
+func (s *Service) saveState(ctx context.Context, q *request, report func(api.Progress)) error {
 	m, r := q.machine, q.record
+	report(api.Progress{What: "saving the present state as snapshot " + r.Undo})
 	c, _ := s.vms.Source(r.Machine)
 	lost, err := vm.MissingDisks(ctx, c)
 	lost = append(lost, q.plan.Replaced...)
@@ -60,17 +60,33 @@ func (s *Service) saveState(ctx context.Context, q *request) error {
 		return err
 	}
 	defer end()
-	return s.snapshot(ctx, m.group, r)
+	saved, err := s.snapshot(ctx, m.group, r)
+	if err != nil || q.whyNoBaseline() != "" {
+		return err
+	}
+	if err := m.load(ctx, fmt.Sprint(saved.End), saved.Digest); err != nil { // m is a copy
+		return err
+	}
+	m.point.Disks = slices.DeleteFunc(m.point.Disks, func(d vmrestore.Disk) bool { return slices.Contains(lost, d.Name) })
+	q.machine.seen = m.seen
+	q.known.Baseline = new(q.baselineAt(m.point))
+	return nil
 }
 
-// snapshot names a new round. Unlike other snapshots, it waits for its round without a limit, because that reads all disks.
-func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) error {
-	if earlier, _ := s.read(r.Target.UUID); earlier.Written { // this round also copies what that restore wrote
-		defer g.ExpectRestored(earlier.Number)()
+// expectEarlier prepares for a round that also copies what an earlier restore has written.
+func (s *Service) expectEarlier(g *group.Group, r record) (end func()) {
+	if earlier, _ := s.read(r.Target.UUID); earlier.Written {
+		return g.ExpectRestored(earlier.Number)
 	}
+	return func() {}
+}
+
+// snapshot names a new round. Unlike other snapshots, it waits for its round without a limit, because that may read all disks.
+func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) (api.Point, error) {
+	defer s.expectEarlier(g, r)()
 	s.pause(ctx, r, 0)
 	if err := s.finishFirstCopy(ctx, g); err != nil {
-		return err
+		return api.Point{}, err
 	}
 	saved, err := g.MakePoint(ctx, r.Undo, func(ctx context.Context, name string) (ident.Seq, error) {
 		release, err := g.Protector().HoldNewRound(ctx)
@@ -84,7 +100,10 @@ func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) error 
 		}
 		return end, err
 	})
-	return cmp.Or(err, awaitCounted(ctx, g, ident.Seq(saved.Point.End)))
+	if err != nil {
+		return api.Point{}, err
+	}
+	return saved.Point, awaitCounted(ctx, g, ident.Seq(saved.Point.End))
 }
 
 // finishFirstCopy commits the first round after an adoption, before which the group refuses snapshots.
@@ -97,6 +116,11 @@ func (s *Service) finishFirstCopy(ctx context.Context, g *group.Group) error {
 		return err
 	}
 	release()
+	return s.awaitLastRound(ctx, g)
+}
+
+// awaitLastRound waits until the newest sealed round is committed.
+func (s *Service) awaitLastRound(ctx context.Context, g *group.Group) error {
 	p, err := s.protections.Protection(g.Name)
 	if err != nil || p.Last == nil {
 		return err

@@ -32,7 +32,7 @@ func (s *Service) work(ctx context.Context, uuid string) {
 			return
 		}
 		if r.Canceled {
-			err = s.groups.Cluster.ClearWriting(ctx, r.Point.Group)
+			err = s.cancel(ctx, r)
 		} else if err = s.resume(ctx, r); err == nil {
 			s.noteEnded(uuid)
 			err = s.copyRestored(ctx, r)
@@ -79,6 +79,11 @@ func (s *Service) resume(ctx context.Context, r record) error {
 		return nil
 	}
 	guarded, err := vmrestore.Guarded(ctx, r.Target)
+	if err == nil && r.Resume && !guarded {
+		if err = s.unpause(ctx, r); err == nil {
+			err = s.noteStarted(r)
+		}
+	}
 	if err != nil || r.Written && !guarded {
 		return err
 	}
@@ -97,7 +102,7 @@ func (s *Service) resume(ctx context.Context, r record) error {
 	} else if plan.Missing { // an operator may have deleted it, or this is the other host of a pair
 		return api.Advise(fmt.Errorf("%w: the restore was interrupted, and libvirt has no such VM", api.ErrNotFound), "%s", api.Step("to create it", r.repetition()))
 	}
-	if _, err = s.write(ctx, m, r, func(api.Progress) {}); err == nil {
+	if _, err = s.write(ctx, m, r, vmrestore.Options{}, func(api.Progress) {}); err == nil {
 		_ = s.start(ctx, r) // it reports a failure as an event
 	}
 	return err

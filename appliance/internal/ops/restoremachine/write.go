@@ -9,10 +9,9 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
-	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/shell"
 )
 
@@ -29,21 +28,20 @@ func (s *Service) pause(ctx context.Context, r record, d time.Duration) {
 }
 
 // write carries out a stored record until the VM may start. The point must be pinned.
-func (s *Service) write(ctx context.Context, m machine, r record, report func(api.Progress)) (vmrestore.Result, error) {
+func (s *Service) write(ctx context.Context, m machine, r record, opt vmrestore.Options, report func(api.Progress)) (vmrestore.Result, error) {
 	s.pause(ctx, r, pauseTime)
 	for i, d := range m.point.Disks {
 		if r.Undo == "" { // otherwise the gateway's copy has what the images have
 			m.point.Disks[i].Near = m.group.Content(d.Volume.GetName())
 		}
 	}
-	result, err := m.sync(ctx, r, report)
-	if rpc.IsUnreachable(err) || rpc.IsTimeout(err) {
-		return result, apierr.FromCluster(err)
-	} else if err != nil {
-		return result, err
+	opt.Stamp, opt.Salvage, opt.Progress = r.Stamp, r.Salvage, report
+	result, err := m.sync(ctx, r, opt)
+	if err != nil {
+		return result, fromCluster(err)
 	}
 	report(api.Progress{What: "allowing VM " + r.Target.Name + " to start"})
-	if err := s.release(ctx, m, r); err != nil {
+	if err := s.release(ctx, m, r, result, opt.Baseline); err != nil {
 		return result, err
 	}
 	s.noteEnded(r.Target.UUID)
@@ -51,6 +49,9 @@ func (s *Service) write(ctx context.Context, m machine, r record, report func(ap
 		humanize.IBytes(uint64(result.Written)))
 	if len(result.Lost) > 0 {
 		level, text = "warning", text+"; it has zeroes in place of "+result.Lost.Text()
+	}
+	for _, disk := range result.Untracked {
+		level, text = "warning", text+"; another program had written to disk "+disk+", so it was compared in full, and the undo snapshot lacks those writes"
 	}
 	if r.Undo != "" {
 		text += "; to undo it, run: " + r.command(r.Undo)
@@ -60,13 +61,13 @@ func (s *Service) write(ctx context.Context, m machine, r record, report func(ap
 }
 
 // sync marks the machine and writes its disks. If the VM has run on another host meanwhile, it compares them again.
-func (m machine) sync(ctx context.Context, r record, report func(api.Progress)) (vmrestore.Result, error) {
+func (m machine) sync(ctx context.Context, r record, opt vmrestore.Options) (vmrestore.Result, error) {
 	if err := m.mark(ctx, r); err != nil {
 		return vmrestore.Result{}, err
 	}
 	for {
 		before := m.foreignRuns()
-		result, err := vmrestore.Sync(ctx, r.Target, m.point, vmrestore.Options{Stamp: r.Stamp, Salvage: r.Salvage, Progress: report})
+		result, err := vmrestore.Sync(ctx, r.Target, m.point, opt)
 		if err != nil || !r.inPlace() {
 			return result, err
 		}
@@ -84,8 +85,14 @@ func (s *Service) start(ctx context.Context, r record) error {
 	if !r.Start {
 		return nil
 	}
-	err := vmrestore.Start(ctx, r.Target)
+	var err error
+	if domain := r.Target.Power(); r.inPlace() {
+		err = domain.StartAfter(ctx, func(ctx context.Context) { s.logUntracked(r, s.vms.TrackStart(ctx, r.Machine)) })
+	} else {
+		err = domain.Start(ctx)
+	}
 	if err == nil {
+		_ = s.noteStarted(r) // the worker repeats it
 		return nil
 	}
 	err = fmt.Errorf("%w: VM %s is restored and verified, but has not started: %v", api.ErrConflict, r.Target.Name, err)
@@ -93,9 +100,41 @@ func (s *Service) start(ctx context.Context, r record) error {
 	return api.Advise(err, "%s", api.Step("remove the cause, and start it", shell.Join("virsh", "--connect", r.Target.Libvirt, "start", r.Target.Name)))
 }
 
+// noteStarted records that any later pause of the VM is not the restore's.
+func (s *Service) noteStarted(r record) error {
+	r.Written, r.Resume = true, false
+	return s.file(r.Target.UUID).Write(s.proc.Files, r)
+}
+
+func (s *Service) logUntracked(r record, reason error) {
+	if reason != nil {
+		s.proc.Log.Info("the first round after a restore may read whole disks", "machine", r.Machine, "reason", reason)
+	}
+}
+
+// writtenSince returns the end of the point that the gateway's copy should have, and where the restored disks differ from it.
+func (m machine) writtenSince(ctx context.Context, result vmrestore.Result, base *vmrestore.Baseline) (end uint64, _ map[string]vm.Written) {
+	if base == nil {
+		newest, err := m.newestPoint(ctx)
+		if err != nil {
+			return 0, nil
+		}
+		base = &vmrestore.Baseline{Point: newest}
+	}
+	return base.ID.GetEnd(), result.WrittenSince(ctx, m.point, base.Point)
+}
+
 // release lets the VM start. The mark ends before the guard, so that no other host takes disks that have run since for half-written.
-func (s *Service) release(ctx context.Context, m machine, r record) error {
+func (s *Service) release(ctx context.Context, m machine, r record, result vmrestore.Result, base *vmrestore.Baseline) error {
+	var end uint64
+	var disks map[string]vm.Written
+	if result.Assumed {
+		if err := s.vms.CompareSoon(r.Machine); err != nil {
+			return err
+		}
+	}
 	if r.inPlace() {
+		end, disks = m.writtenSince(ctx, result, base)
 		if err := m.cluster.ClearWriting(ctx, m.id); err != nil {
 			return err
 		}
@@ -103,11 +142,15 @@ func (s *Service) release(ctx context.Context, m machine, r record) error {
 			return err
 		}
 	}
-	r.Written = true
+	r.Written, r.Resume = true, r.Start && r.inPlace()
 	if err := s.store(r); err != nil {
 		return err
 	}
-	return vmrestore.Release(ctx, r.Target)
+	err := vmrestore.Release(ctx, r.Target)
+	if err == nil && len(disks) > 0 {
+		s.logUntracked(r, s.vms.NoteWritten(ctx, r.Machine, end, disks))
+	}
+	return err
 }
 
 // explainFailure adds the state of the VM to an error of write. If the VM is unchanged, it ends the restore.

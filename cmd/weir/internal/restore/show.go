@@ -86,6 +86,9 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 		} else {
 			p.Line("%s", api.Step("To start it", start))
 		}
+		if v.CompareLater {
+			p.Line("Only the changed blocks were read. The rest is compared in the background, and a difference raises an alert.")
+		}
 	}
 	for _, x := range v.Lost {
 		p.Line("warning: %s are lost, and now read as zeroes", api.VolumeRanges{x}.Text())

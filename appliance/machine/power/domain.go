@@ -91,6 +91,28 @@ func (d Domain) Start(ctx context.Context) error {
 	})
 }
 
+// StartAfter is like Start, but if the VM is off, it calls prepare between the start of QEMU and that of the guest. The guest starts
+// even if prepare fails or ctx ends.
+func (d Domain) StartAfter(ctx context.Context, prepare func(context.Context)) error {
+	created := false
+	err := d.do(context.WithoutCancel(ctx), func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		state, err := stateOf(l, dom)
+		if created = err == nil && state == libvirt.DomainShutoff; created {
+			_, err = l.DomainCreateWithFlags(dom, uint32(libvirt.DomainStartPaused))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if created {
+		preparing, cancel := context.WithTimeout(ctx, prepareMax)
+		defer cancel()
+		prepare(preparing)
+	}
+	return d.Start(context.WithoutCancel(ctx))
+}
+
 // Undefine removes the definition of a VM that is off. It keeps the file of UEFI variables, which is a standby disk.
 func (d Domain) Undefine(ctx context.Context) error {
 	err := d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
@@ -109,6 +131,8 @@ func (d Domain) Undefine(ctx context.Context) error {
 
 const (
 	haltMax       = time.Hour // the failback gives up earlier
+	prepareMax    = 30 * time.Second
+	exitMax       = 2 * time.Minute
 	exitPoll      = 50 * time.Millisecond
 	haltPoll      = 500 * time.Millisecond
 	pressInterval = 5 * time.Second // a guest that is still booting misses the power button
@@ -149,6 +173,43 @@ func (d Domain) Halt(ctx context.Context) error {
 					return l.DomainSuspend(dom)
 				}
 			case <-time.After(haltPoll):
+			}
+		}
+	})
+}
+
+// HaltWithin is like Halt, but pauses a guest that has not shut down after patience.
+func (d Domain) HaltWithin(ctx context.Context, patience time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := d.Halt(waiting); err == nil || waiting.Err() == nil || ctx.Err() != nil {
+		return err
+	}
+	return d.do(ctx, (*libvirt.Libvirt).DomainSuspend)
+}
+
+// Resume resumes a VM that is paused, and leaves any other as it is.
+func (d Domain) Resume(ctx context.Context) error {
+	err := d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		if state, err := stateOf(l, dom); err != nil || state != libvirt.DomainPaused {
+			return err
+		}
+		return l.DomainResume(dom)
+	})
+	if virt.HasCode(err, libvirt.ErrNoDomain) {
+		return nil
+	}
+	return err
+}
+
+// AwaitOff waits for the end of QEMU after OffAfter.
+func (d Domain) AwaitOff(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, exitMax)
+	defer cancel()
+	return d.do(ctx, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		for ; ; time.Sleep(exitPoll) {
+			if state, err := stateOf(l, dom); err != nil || state == libvirt.DomainShutoff {
+				return err
 			}
 		}
 	})

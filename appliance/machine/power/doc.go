@@ -1,4 +1,4 @@
-// Package power shuts down, starts and removes the libvirt domains of a failback.
+// Package power shuts down, starts and removes the libvirt domains of a failback or a restore.
 //
 // When a guest powers off, libvirt ends its QEMU process, and the dirty bitmaps are lost. The last round would then read the whole disks
 // during the downtime. [Domain.Halt] therefore requests a reboot through ACPI. For that, libvirt presses the power button, waits until the

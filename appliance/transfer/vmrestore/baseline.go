@@ -1,0 +1,111 @@
+package vmrestore
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect"
+	"github.com/weirstor/weir/appliance/protect/vm"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Baseline is a recovery point that a round has taken of the images as they are. It is not older than the point that is restored, and
+// only the blocks that differ between the two need to be compared.
+type Baseline struct {
+	Point
+	Halted bool // the round was that of Halt
+	Shared bool // the VM has also run on another host
+}
+
+// volumeOf returns the volume of a disk, or nil.
+func (p Point) volumeOf(name string) *rpc.VolumeState {
+	if i := slices.IndexFunc(p.Disks, func(d Disk) bool { return d.Name == name }); i >= 0 {
+		return p.Disks[i].Volume
+	}
+	return nil
+}
+
+// continues reports whether p has the disk with the same volume and size.
+func (p Point) continues(d Disk) bool {
+	v := p.volumeOf(d.Name)
+	return bytes.Equal(v.GetVolume(), d.Volume.GetVolume()) && v.GetSize() == d.Volume.GetSize()
+}
+
+// changesSince returns the blocks in which a disk that p continues has changed since an older point, and its state hash at p.
+func (p Point) changesSince(ctx context.Context, older Point, name string) (*blocksync.Changes, error) {
+	source, err := blocksync.NewSource(p.Conn, p.ID, p.volumeOf(name), nil)
+	if err != nil {
+		return nil, err
+	}
+	changes, err := source.ChangesSince(ctx, older.ID)
+	if err == nil {
+		changes.State = source.State()
+	}
+	return changes, err
+}
+
+// gap returns why b does not prove the content of a disk's image, or "".
+func (b *Baseline) gap(d *disk) string {
+	switch {
+	case d.action != api.RestoreOverwrite || d.oldName != d.Name || !b.continues(d.Disk) || d.chain.Size != d.Volume.GetSize():
+		return "it was detached, renamed or resized after the point"
+	case !b.Halted && (stampOf(d.chain) == "" || b.Shared && !d.isFile()):
+		return "another host can write to it without a trace while the VM is off"
+	}
+	return ""
+}
+
+// proves reports whether b, which may be nil, limits the comparison of a disk. The UEFI variables are too small to need that.
+func (b *Baseline) proves(d *disk) bool { return b != nil && d.Name != vm.NVRAMDisk && b.gap(d) == "" }
+
+// Besides the changes, a restore compares the partition tables and a sample of each disk. That notices an image that another program has
+// wiped, encrypted or overwritten behind QEMU's back.
+const (
+	sampleEdgeBytes = 64 << 10
+	sampleBlocks    = 64
+)
+
+// compare sets the difference of a disk whose content b proves.
+func (b *Baseline) compare(ctx context.Context, p Point, d *disk, image *Image) error {
+	changes, err := b.changesSince(ctx, p, d.Name)
+	if err != nil {
+		return err
+	}
+	size := d.Volume.GetSize()
+	// The next round copies the changes in whole chunks, which would hide a wrong block beside them from the later comparison.
+	const chunk = protect.ChunkBytes
+	for _, r := range changes.Ranges(size) {
+		off := r.Off / chunk * chunk
+		changes.Include(off, min((r.End()+chunk-1)/chunk*chunk, size)-off)
+	}
+	edge := min(size, sampleEdgeBytes)
+	changes.Include(0, edge)
+	changes.Include(size-edge, edge)
+	for off := int64(0); off < size; off += max(size/sampleBlocks, leaf.BlockSize) {
+		changes.Include(off, 1)
+	}
+	d.difference, err = d.source.CompareChanges(ctx, image, changes)
+	d.assumed = err == nil
+	return err
+}
+
+// Reading is the cost of reading one of the existing images in full.
+type Reading struct {
+	Disk  string
+	Bytes int64  // at most
+	Gap   string // why Sync does so even with the Baseline, or ""
+}
+
+// Readings describes the images that the plan overwrites. The newest point can stand in for that of b.
+func (p Plan) Readings(b Baseline) (list []Reading) {
+	for _, d := range p.examined {
+		if d.action != api.RestoreCreate && d.Name != vm.NVRAMDisk {
+			list = append(list, Reading{d.Name, d.chain.Size - d.holes, b.gap(d)})
+		}
+	}
+	return list
+}

@@ -1,0 +1,67 @@
+package vmrestore
+
+import (
+	"context"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect/vm"
+)
+
+// knownImages returns, by disk, the paths of the images that hold the point under the point's names, and of those that were left with the
+// content of b, which may be nil.
+func (j *job) knownImages(b *Baseline) map[string]string {
+	paths := map[string]string{}
+	for _, d := range j.disks {
+		if d.storage.Name == d.Name {
+			paths[d.Name] = d.storage.Path
+		}
+	}
+	for _, d := range j.Disks {
+		taken := slices.ContainsFunc(j.disks, func(other *disk) bool { return other.Name == d.Name })
+		if d.Action == api.RestoreKeep && !taken && b != nil && b.volumeOf(d.Name) != nil && (b.Halted || !b.Shared) {
+			paths[d.Name] = d.Image
+		}
+	}
+	delete(paths, vm.NVRAMDisk) // every round reads it
+	return paths
+}
+
+// Stamps describes the known images for their protector, without any changed range. It must be called while the images are closed and
+// the domain still has the guard. It is empty for a Result that was loaded from a record.
+func (r Result) Stamps() map[string]vm.Written {
+	disks := map[string]vm.Written{}
+	for name, path := range r.paths {
+		if stamp, err := vm.WriteStamp(path); err == nil {
+			disks[name] = vm.Written{Stamp: stamp}
+		}
+	}
+	return disks
+}
+
+// WrittenSince is like Stamps, with the ranges in which the images differ from a newer point than the restored one, p. If Sync had a
+// Baseline, it must be that point. A disk whose ranges cannot be listed is left out.
+func (r Result) WrittenSince(ctx context.Context, p, newer Point) map[string]vm.Written {
+	disks := r.Stamps()
+	for _, d := range p.Disks {
+		w, known := disks[d.Name]
+		if _, restored := r.Images[d.Name]; !known || !restored {
+			continue
+		}
+		if delete(disks, d.Name); !newer.continues(d) {
+			continue
+		}
+		changes, err := newer.changesSince(ctx, p, d.Name)
+		if err != nil {
+			continue
+		}
+		for _, lost := range r.Lost {
+			if lost.Volume == d.Volume.GetName() {
+				changes.Include(lost.Off, lost.Len)
+			}
+		}
+		w.Ranges = changes.Ranges(d.Volume.GetSize())
+		disks[d.Name] = w
+	}
+	return disks
+}
