@@ -37,6 +37,7 @@ type Disk struct {
 	records records
 	watch   watch
 	copier  copier
+	prefill prefill
 	backing *timedBacking // nil until opened
 	closed  bool          // set by Close; prevents reopening
 	created bool
@@ -121,6 +122,8 @@ func (d *Disk) needs() []uint64 {
 	switch {
 	case d.side == nil:
 		return nil
+	case d.prefill.active:
+		return []uint64{d.prefill.holds.Number}
 	case d.side.Phase == phaseApplying:
 		return []uint64{d.side.From.Number, d.side.To.Number}
 	}
@@ -131,15 +134,15 @@ func (d *Disk) needs() []uint64 {
 // does not block.
 func (d *Disk) StopFollowing() { d.stopFollowing() }
 
-// Close stops using the disk, even in the middle of a change. The disk's content and sidecar remain. Later calls fail
-// with errkind.Unavailable, because someone else may own the disk by then.
+// Close stops using the disk, even in the middle of a change. The disk's content and sidecar remain, unless they are those of
+// a prefill. Later calls fail with errkind.Unavailable, because someone else may own the disk by then.
 func (d *Disk) Close() error {
 	d.end()
 	d.work.Lock()
 	defer d.work.Unlock()
 	d.closed = true
 	d.saveSkipped()
-	return d.disconnect()
+	return errors.Join(d.undoPrefill(false), d.disconnect())
 }
 
 // ErrTorn means that a disk was detached in the middle of a change between two points.

@@ -17,6 +17,7 @@ import (
 // follow is the state machine of a disk. The state is the phase in the sidecar:
 //
 //	none      adopt: all zero → clean; otherwise a difference
+//	none, during the first copy: prefill an empty file → applying, and clean once the copy is complete
 //	clean     recheck if in doubt; apply: the blocks to be changed are as expected → applying; otherwise a difference
 //	applying  finish, or redo after a crash: the listed blocks are written and synced → clean
 //	conflict  remains until the policy is changed or Repair is called
@@ -24,6 +25,11 @@ import (
 //
 // A difference leads to conflict under policy Refuse. Under the other policies it leads through resync to applying.
 func (d *Disk) follow(ctx context.Context, v Volume) error {
+	if !d.prefill.active {
+		if err := d.undoPrefill(false); err != nil { // a crash may have left one
+			return err
+		}
+	}
 	newest, err := v.Newest(d.needs()...)
 	if err != nil {
 		return err
@@ -31,8 +37,12 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 	if newest == nil {
 		if d.needsFullCheck && d.side != nil && d.side.Phase == phaseClean && !d.side.From.Point.IsZero() && !d.regrouped() {
 			_, err = d.recheck(ctx, v)
+			return err
 		}
-		return err
+		return d.followArriving(ctx, v)
+	}
+	if d.prefill.active {
+		return d.completePrefill(ctx, v, newest)
 	}
 	if d.side == nil {
 		return d.adopt(ctx, v, newest)
@@ -190,11 +200,17 @@ func (d *Disk) finish(to Content, p *plan) error {
 	}
 	d.watch.checkExclusive()
 	d.watch.fresh()
+	holds := d.side.To
+	holds.State = state
+	return d.markClean(holds)
+}
+
+// markClean records that the disk, which is synced and has a fresh stamp, holds a point.
+func (d *Disk) markClean(holds mark) error {
 	if err := d.records.writeMarker(); err != nil {
 		return err
 	}
-	side := d.newSidecar(phaseClean, d.side.To, mark{})
-	side.From.State = state
+	side := d.newSidecar(phaseClean, holds, mark{})
 	if err := d.records.store(side); err != nil {
 		return err
 	}

@@ -25,6 +25,11 @@ func (d *Disk) open(ctx context.Context) error {
 		}
 	}()
 	replaced := d.backing != nil && d.backing.moved()
+	if replaced || d.watch.touched() {
+		if err := d.undoPrefill(true); err != nil {
+			return err
+		}
+	}
 	if replaced {
 		d.opt.Logger.Warn("the disk was removed or replaced while it was a standby disk; the file now at its path is used instead")
 		if err := d.disconnect(); err != nil {

@@ -234,6 +234,12 @@ func (b *file) Grow(size int64) error {
 	return nil
 }
 
+// truncate implements truncater.
+func (b *file) truncate() error {
+	b.direct.wait()
+	return b.f.Truncate(0)
+}
+
 func (b *file) Data(r target.Range, f func(target.Range) error) error {
 	size, err := b.Size()
 	for off, end := r.Off, min(r.Off+r.Len, size); off < end && err == nil; {

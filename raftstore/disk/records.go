@@ -26,6 +26,14 @@ type records struct {
 // store durably replaces the disk's sidecar.
 func (r *records) store(side *sidecar) error { return side.store(r.fs, r.sidecarPath()) }
 
+// removeSidecar durably removes the disk's sidecar.
+func (r *records) removeSidecar() error {
+	if err := durable.Remove(r.fs, r.sidecarPath()); err != nil {
+		return err
+	}
+	return durable.SyncDir(r.fs, r.fs.PathDir(r.sidecarPath()))
+}
+
 // sidecarPath returns the path of the sidecar: next to a raw file, or in the node's directory for other kinds of disk.
 func (r *records) sidecarPath() string {
 	if r.spec.Kind == Raw {

@@ -121,12 +121,12 @@ func (g *Group) Unpin(id ident.UUID) {
 	delete(g.pins, id)
 }
 
-// PinNewestComplete pins the newest point, and the points in needs, for owner and returns the newest point. If that point does not
-// contain the whole volume, it returns nil and leaves the pins unchanged.
-func (g *Group) PinNewestComplete(owner ident.UUID, v ident.VolumeID, needs []uint64) *store.Point {
+// PinNewestIf pins the newest point and the points in needs for owner, and returns the newest. It returns nil and changes no pin if
+// there is no point or suits rejects it.
+func (g *Group) PinNewestIf(owner ident.UUID, needs []uint64, suits func(*store.Point) bool) *store.Point {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.newest == nil || !g.newest.Complete(v) {
+	if g.newest == nil || !suits(g.newest) {
 		return nil
 	}
 	g.pins[owner] = append(needs, g.newest.Number)

@@ -142,8 +142,8 @@ func (f *follower) within(ctx context.Context) (context.Context, context.CancelF
 	}
 }
 
-// follows reports whether the group's newest point contains the whole volume of the disk. If it does not, the disk is left
-// unchanged.
+// follows reports whether the group's newest point contains the whole volume of the disk. If it does not, the disk gets no new
+// point.
 func (f *follower) follows() bool {
 	newest := f.g.Newest()
 	return newest != nil && newest.Complete(f.d.Spec().Volume)

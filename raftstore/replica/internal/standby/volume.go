@@ -15,15 +15,25 @@ import (
 // volume implements disk.Volume: it gives package disk the points of a follower's volume.
 type volume struct{ f *follower }
 
-var _ disk.Volume = (*volume)(nil)
+var (
+	_ disk.Volume         = (*volume)(nil)
+	_ disk.ArrivingVolume = (*volume)(nil)
+)
 
 func (v *volume) Newest(needs ...uint64) (disk.Content, error) {
-	spec := v.f.d.Spec()
-	newest := v.f.g.PinNewestComplete(spec.ID, spec.Volume, needs)
+	return v.newestIf(needs, func(p *store.Point) bool { return p.Complete(v.f.d.Spec().Volume) }), nil
+}
+
+func (v *volume) Arrived(needs ...uint64) (disk.Content, error) {
+	return v.newestIf(needs, func(p *store.Point) bool { return p.Find(v.f.d.Spec().Volume) != nil }), nil
+}
+
+func (v *volume) newestIf(needs []uint64, suits func(*store.Point) bool) disk.Content {
+	newest := v.f.g.PinNewestIf(v.f.d.Spec().ID, needs, suits)
 	if newest == nil {
-		return nil, nil
+		return nil
 	}
-	return v.content(newest), nil
+	return v.content(newest)
 }
 
 func (v *volume) content(h *store.Point) *content {
