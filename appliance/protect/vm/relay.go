@@ -72,7 +72,7 @@ func relayConnection(ctx context.Context, client, server net.Conn) {
 	var running sync.WaitGroup
 	for _, direction := range []func(){
 		func() { _, _ = io.Copy(server, client) },
-		func() { _, _ = io.CopyBuffer(&replies, struct{ io.Reader }{server}, make([]byte, 256<<10)) },
+		func() { replies.fillFrom(server) },
 		func() { replies.drainTo(ctx, client) },
 	} {
 		running.Go(func() {
@@ -87,28 +87,45 @@ func relayConnection(ctx context.Context, client, server net.Conn) {
 	running.Wait()
 }
 
-// backlog is a buffer whose writer never waits.
+// backlog is a queue whose producer never waits. It passes on the buffers into which it has read, without copying them.
 type backlog struct {
-	filled chan struct{}
+	filled  chan struct{}
+	buffers sync.Pool // of *relayBuffer
 
 	mu      sync.Mutex
-	pending []byte
+	pending net.Buffers
+	full    []*relayBuffer // can be reused once pending is written
 }
 
-func (b *backlog) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	b.pending = append(b.pending, p...)
-	b.mu.Unlock()
-	select {
-	case b.filled <- struct{}{}:
-	default:
+type relayBuffer [256 << 10]byte
+
+// fillFrom queues everything from r, until r fails.
+func (b *backlog) fillFrom(r io.Reader) {
+	for {
+		buf, ok := b.buffers.Get().(*relayBuffer)
+		if !ok {
+			buf = new(relayBuffer)
+		}
+		for free := buf[:]; len(free) > 0; {
+			n, err := r.Read(free)
+			if err != nil {
+				return
+			}
+			b.mu.Lock()
+			if b.pending, free = append(b.pending, free[:n]), free[n:]; len(free) == 0 {
+				b.full = append(b.full, buf)
+			}
+			b.mu.Unlock()
+			select {
+			case b.filled <- struct{}{}:
+			default:
+			}
+		}
 	}
-	return len(p), nil
 }
 
 // drainTo passes everything on to w, until ctx ends or w fails.
 func (b *backlog) drainTo(ctx context.Context, w io.Writer) {
-	var taken []byte
 	for {
 		select {
 		case <-ctx.Done():
@@ -116,10 +133,14 @@ func (b *backlog) drainTo(ctx context.Context, w io.Writer) {
 		case <-b.filled:
 		}
 		b.mu.Lock()
-		taken, b.pending = b.pending, taken[:0]
+		taken, full := b.pending, b.full
+		b.pending, b.full = nil, nil
 		b.mu.Unlock()
-		if _, err := w.Write(taken); err != nil {
+		if _, err := taken.WriteTo(w); err != nil {
 			return
+		}
+		for _, buf := range full {
+			b.buffers.Put(buf)
 		}
 	}
 }

@@ -1,6 +1,12 @@
 package vm
 
 import (
+	"bytes"
+	"crypto/rand"
+	"io"
+	"net"
+	"slices"
+	"sync"
 	"testing"
 
 	"github.com/weirstor/weir/appliance/machine/virt/virttest"
@@ -20,5 +26,27 @@ func TestJobAbortedDuringHandshake(t *testing.T) {
 		r.fails("backup job ended")
 		r.checkNoBackup()
 		r.round()
+	}
+}
+
+// The relay accepts replies while its client does not read, and keeps them intact although it reuses its buffers.
+func TestRelayQueuesReplies(t *testing.T) {
+	client, clientEnd := net.Pipe()
+	server, serverEnd := net.Pipe()
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer server.Close()
+	running.Go(func() { relayConnection(t.Context(), clientEnd, serverEnd) })
+	want, got := make([]byte, 900_001), make([]byte, 900_001)
+	for range 4 {
+		_, _ = rand.Read(want) // never fails
+		for reply := range slices.Chunk(want, 100_000) {
+			if _, err := server.Write(reply); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("the replies differ: %v", err)
+		}
 	}
 }
