@@ -31,6 +31,8 @@ type Epoch struct {
 	partial  bool              // it belongs to the first copy of a group with rounds
 	staged   bool              // it ends inside a later round
 	taken    time.Time
+
+	firstRound bool // see InFirstRound
 }
 
 // EpochVolume describes one volume at the end of an epoch, whether or not it changed. Deleted volumes are omitted.

@@ -205,8 +205,12 @@ func (o *outbox) labelRound(e *Epoch) {
 	if e.name == roundMark {
 		e.name = ""
 	}
-	if r := o.stacks.roundEnds(); r.partial(e.end) {
+	r := o.stacks.roundEnds()
+	if e.firstRound = r.partial(e.first); r.partial(e.end) {
 		// The provider's times never go backwards, so these must precede the moment of the first round.
 		e.partial, e.sealedAt = true, r.Began.Add(time.Duration(e.end))
 	}
 }
+
+// InFirstRound reports whether e has writes of the first copy of a group with rounds. That includes the epoch that completes the copy.
+func (e *Epoch) InFirstRound() bool { return e.firstRound }

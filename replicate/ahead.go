@@ -13,6 +13,9 @@ import (
 // lookAhead takes the next epoch during a burst, and starts packaging it as soon as the current epoch is packaged.
 func (s *Shipper) lookAhead(ctx context.Context, term uint64) error {
 	h := s.current
+	if h.epoch.InFirstRound() && backlog(s.opt.Group, h.epoch) < s.pacer.least {
+		<-h.packing.done // meanwhile the machine is read, so the next epoch may be sealed by then
+	}
 	// After a broken session the encoder must not advance early, because the rebuilt packs must equal those already sent.
 	if s.resuming || s.overwriting != nil || s.resync.oldLost || s.resync.stuck() != nil ||
 		!s.pacer.overlaps(h.effort) || backlog(s.opt.Group, h.epoch) < s.pacer.least {

@@ -13,6 +13,9 @@ const (
 	// counts as a burst.
 	burstMin = 16 << 20
 
+	// firstRoundBacklog is the least that is assumed to follow an epoch of a machine's first copy.
+	firstRoundBacklog = 64 << 20
+
 	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they are not overlapped.
 	overlapMax = 10 * time.Second
 
@@ -65,18 +68,30 @@ func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
 	e := effort{bytes: bytes, slowLink: p.slowLink}
 	switch {
 	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
-		e.pace, e.burstBytes = p.pace, p.burst+backlog
-		e.bulk = p.sent > 0 && p.sent >= hurryRate*p.waited
+		e = p.inBurst(bytes, p.burst+backlog)
 	case slow:
-		e.pace = codec.PaceCPUBound
-	}
-	if e.bulk = e.bulk || e.pace == codec.PaceCPUBound; e.bulk && e.pace == codec.PaceBalanced {
-		e.pace = codec.PaceCPUBound // the link is fast and is not the bottleneck
+		e.pace, e.bulk = codec.PaceCPUBound, true
 	}
 	if p.burst += bytes; backlog < p.least {
 		p.burst = 0
 	}
 	return e
+}
+
+// inBurst returns the effort for an epoch of a burst that has beside more bytes.
+func (p *pacer) inBurst(bytes, beside int64) effort {
+	e := effort{pace: p.pace, slowLink: p.slowLink, bytes: bytes, burstBytes: beside}
+	e.bulk = p.sent > 0 && p.sent >= hurryRate*p.waited || e.pace == codec.PaceCPUBound
+	if e.bulk && e.pace == codec.PaceBalanced {
+		e.pace = codec.PaceCPUBound // the link is fast and is not the bottleneck
+	}
+	return e
+}
+
+// chooseFirstRound is choose for a machine's first copy. All of it is one burst, although the gateway sees no more backlog than it lets
+// the machine write.
+func (p *pacer) chooseFirstRound(bytes, backlog int64) effort {
+	return p.inBurst(bytes, max(backlog, firstRoundBacklog))
 }
 
 // chooseSealed is choose for an epoch that was sealed at the given time. A burst with bulk packs continues without a backlog while

@@ -75,6 +75,9 @@ func (s *Shipper) begin(e *intercept.Epoch) {
 // effortOf chooses the effort for the last of epochs, which must list all epochs in flight.
 func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
 	e := epochs[len(epochs)-1]
+	if e.InFirstRound() {
+		return s.pacer.chooseFirstRound(dataBytes(e.Volumes()), backlog(s.opt.Group, epochs...))
+	}
 	chosen := s.pacer.chooseSealed(e.SealedAt(), dataBytes(e.Volumes()), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging))
 	return s.pacer.catchUp(chosen, int64(e.End()-e.First()))
 }

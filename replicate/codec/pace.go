@@ -18,7 +18,7 @@ const (
 
 func (p Pace) cpuBound() bool { return p == PaceCPUBound || p == PaceCatchUp }
 
-// pacedMin is the minimum length in bytes of a column whose compression the pace affects.
+// pacedMin is the minimum length in bytes of a column whose compression every pace affects.
 const pacedMin = 64 << 10
 
 // SetPace sets the pace of the following epochs. beside is the number of bytes in the same burst outside the epoch, so
@@ -42,6 +42,8 @@ func (j *job) pace() Pace {
 // squeeze adjusts the model's answer for a column of n bytes to the pace.
 func (p Pace) squeeze(s engine.Squeeze, n int) engine.Squeeze {
 	switch {
+	case n < pacedMin && p == rushed: // bulk packs leave many short columns, for which the strongest level is slow to set up
+		return min(s, engine.SqueezeNormal)
 	case n < pacedMin || p == PaceBalanced:
 		return s
 	case p.cpuBound():

@@ -19,6 +19,12 @@ const (
 	backlogMax   = 2 << 30
 )
 
+// The first copy of a small machine may hold more. It needs several epochs, so that one is read while the others are packaged and sent.
+const (
+	firstBacklogShare = 4
+	firstBacklogMax   = 512 << 20
+)
+
 var _ protect.LocalTarget = (*Service)(nil)
 
 // Backlog implements protect.LocalTarget.
@@ -36,7 +42,11 @@ func (s *Service) Backlog(name, id string, disks protect.DiskReader) (protect.Ba
 		names[v.ID()], size = disk, size+v.Size()
 	}
 	m.path.SetDiskReader(func(v ident.VolumeID, p []byte, off int64) error { return disks.ReadDisk(names[v], p, off) })
-	limit := max(backlogMin, min(size/backlogShare, backlogMax, m.sys.Space().Available()/8))
+	limit := min(size/backlogShare, backlogMax)
+	if m.stored.Load().First == 0 {
+		limit = max(limit, min(size/firstBacklogShare, firstBacklogMax))
+	}
+	limit = max(backlogMin, min(limit, m.sys.Space().Available()/8))
 	return &backlog{m: m, r: r, limit: limit}, nil
 }
 
