@@ -345,6 +345,8 @@ func TestSharingStopsAtAFullPack(t *testing.T) {
 }
 
 // The objects of a deleted group are emptied in many small steps, which together read the other group's entries about once.
+//
+//weir:extra
 func TestEmptyingObjectsReadsEntriesOnce(t *testing.T) {
 	for _, slots := range []int64{8, 48} {
 		p, a := newPool(t), newSource(t, 1)

@@ -30,9 +30,10 @@ func (n *node) must(err error) {
 	}
 }
 
-// unthrottled allows concurrent compactions. It also disables the cache, which would hide missing content.
+// unthrottled allows concurrent compactions and compressors. It also disables the cache, which would hide missing content.
 func unthrottled(o *Options) {
 	o.compactions, o.frameCacheBytes, o.RepackAfter = 3, 1, time.Nanosecond
+	o.Workers = 16 // an eighth of them compress even on a busy computer
 }
 
 // sibling returns the source of another group for the same node.
