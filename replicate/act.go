@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -179,9 +180,10 @@ func (s *Shipper) compare(ctx context.Context, v *intercept.EpochVolume, was cha
 		return grownError{v.Name, was.Size, v.Size}
 	}
 	v.Created = was.Size == 0
-	v.Old = &PointView{ctx: ctx, content: s.opt.Content, point: s.overwriting.head, volume: v.ID, size: was.Size}
+	head := &PointView{ctx: ctx, content: s.opt.Content, point: s.overwriting.head, volume: v.ID, size: was.Size}
+	v.Old = head
 	return inBackground(func() (err error) {
-		v.Extents, _, err = s.differences(ctx, s.opt.Content, s.overwriting.head, v, was.Size)
+		v.Extents, _, err = s.differences(ctx, v, head.source(), blocksync.Stored)
 		return err
 	})
 }

@@ -55,7 +55,11 @@ func (s *store) ReadPoint(_ context.Context, p ident.Point, v ident.VolumeID, of
 }
 
 func (s *store) Source(p ident.Point, v chain.VolumeState, near blocksync.Reader) *blocksync.Source {
-	return blocksync.SourceAt(storeConn{store: s, point: p, volume: v.Volume}, p, v, near)
+	conn := storeConn{store: s, point: p, volume: v.Volume}
+	if s.compares.Load() {
+		return blocksync.SourceAt(comparingConn{storeConn: conn}, p, v, near)
+	}
+	return blocksync.SourceAt(conn, p, v, near)
 }
 
 // storeConn serves one volume of a store like a node that lacks the service Blocks.

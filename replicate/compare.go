@@ -5,7 +5,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -63,3 +68,48 @@ func (s *Shipper) comparisonDue(v ident.VolumeID, previous ident.Point) bool {
 	c.volumes[v] = &previous
 	return true
 }
+
+// ComparisonWatcher may be implemented by the Content of a Shipper.
+type ComparisonWatcher interface {
+	// Compared reports that a volume has been compared with a point up to the byte offset end.
+	Compared(v ident.VolumeID, end int64)
+}
+
+// localOf returns the new content of v as one side of a comparison.
+func (s *Shipper) localOf(v *intercept.EpochVolume) blocksync.Local {
+	local := blocksync.Local{Size: v.Size, Leaves: s.leavesOf(v), Reads: s.hasCopy()}
+	if sparse, ok := v.New.(codec.Sparse); ok {
+		local.DataFrom = sparse.DataFrom
+	}
+	return local
+}
+
+// differences compares v with the same volume at a point, and returns the ranges that differ, and the state hash of the blocks that do
+// not. Apart from the result, its memory use does not depend on the size of the volume.
+func (s *Shipper) differences(ctx context.Context, v *intercept.EpochVolume, there *blocksync.Source, mode blocksync.Mode) (out []intercept.Extent, same leaf.State, err error) {
+	var done int64
+	err = there.Scan(ctx, blocksync.Comparison{Local: s.localOf(v), Mode: mode}, func(b *blocksync.Batch) error {
+		for i, block := range b.Blocks {
+			if !b.Differs(block) {
+				same = same.Replace(v.ID, uint64(block), 0, b.Have[i])
+				continue
+			}
+			off := block * leaf.BlockSize
+			x := intercept.Extent{Off: off, Len: min(leaf.BlockSize, v.Size-off), Zero: b.Have[i] == 0, Tag: unknownTag}
+			if n := len(out); n > 0 && out[n-1].Off+out[n-1].Len == x.Off && out[n-1].Zero == x.Zero {
+				out[n-1].Len += x.Len
+			} else {
+				out = append(out, x)
+			}
+		}
+		done += b.Bytes
+		if w, ok := s.opt.Content.(ComparisonWatcher); ok {
+			w.Compared(v.ID, done)
+		}
+		return nil
+	})
+	return out, same, err
+}
+
+// unknownTag is the neutral tag for a difference found by comparison, where the original write is unknown.
+var unknownTag = classify.MakeTag(classify.LargeData, classify.Unknown, false)

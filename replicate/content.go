@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weirstor/weir/classify"
-	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
@@ -31,21 +29,14 @@ type Content interface {
 	Retain(ctx context.Context, p ident.Point, name string) error
 }
 
-// Maximum sizes of one request to the provider.
-const (
-	readBytesMax = blockdiff.RunBytesMax
-	leavesAtOnce = 1 << 14
-)
+// readBytesMax is the size of the longest read from the provider.
+const readBytesMax = blockdiff.RunBytesMax
 
 var _ Content = (*Remote)(nil)
 
 // Leaves implements Content.
 func (r *Remote) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	return r.leaves(ctx, p, v, first, count, false)
-}
-
-func (r *Remote) leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int, readable bool) ([]leaf.Leaf, error) {
-	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count), Readable: readable})
+	reply, err := r.calls.Leaves(ctx, &rpc.LeavesRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], First: first, Count: uint32(count)})
 	if err != nil {
 		return nil, fmt.Errorf("leaves of volume %s at block %d: %w", v, first, err)
 	}
@@ -127,39 +118,7 @@ func (v *PointView) Leaves() blockdiff.Source {
 	}, v.size)
 }
 
-// differences compares the leaves of v with those of the same volume at point p, where it has size bytes, and returns the
-// ranges that differ, and the state hash of the blocks that do not. Apart from the result, its memory use does not depend on
-// the size of the volume.
-func (s *Shipper) differences(ctx context.Context, c Content, p ident.Point, v *intercept.EpochVolume, size int64) (out []intercept.Extent, same leaf.State, err error) {
-	remote := &PointView{ctx, c, p, v.ID, size}
-	comparison := blockdiff.Comparison{
-		Point:       remote.Leaves(),
-		Other:       s.leavesOf(v),
-		BatchBlocks: leavesAtOnce,
-		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
-			for i, l := range ours {
-				if l == theirs[i] {
-					same = same.Replace(v.ID, uint64(first)+uint64(i), 0, l)
-				}
-			}
-			for at, run := range blockdiff.Runs(ours, theirs) {
-				off := (first + at) * leaf.BlockSize
-				x := intercept.Extent{Off: off, Len: min(int64(len(run))*leaf.BlockSize, v.Size-off), Zero: run[0] == 0, Tag: unknownTag}
-				if n := len(out); n > 0 && out[n-1].Off+out[n-1].Len == x.Off && out[n-1].Zero == x.Zero {
-					out[n-1].Len += x.Len
-				} else {
-					out = append(out, x)
-				}
-			}
-			return nil
-		},
-	}
-	if local, ok := v.New.(interface{ DataFrom(off, end int64) int64 }); ok {
-		comparison.Skip = func(off, end int64) int64 { return remote.holeBlocks(off, local.DataFrom(off, end)) }
-	}
-	err = comparison.Run(ctx, 0, v.Size)
-	return out, same, err
+// source returns the volume for a comparison.
+func (v *PointView) source() *blocksync.Source {
+	return v.content.Source(v.point, chain.VolumeState{Volume: v.volume, Size: v.size}, nil)
 }
-
-// unknownTag is the neutral tag for a difference found by comparison, where the original write is unknown.
-var unknownTag = classify.MakeTag(classify.LargeData, classify.Unknown, false)

@@ -12,6 +12,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -63,7 +64,7 @@ func (s *Shipper) withFallbacks(ctx context.Context, volumes []intercept.EpochVo
 // narrow replaces the extents of a volume with the blocks that differ from previous. After a failure it leaves v unchanged. If the
 // list of changes was lost, that is still correct but sends everything.
 func (s *Shipper) narrow(ctx context.Context, v *intercept.EpochVolume, previous *PointView) (ok bool) {
-	extents, _, err := s.differences(ctx, s.opt.Content, previous.point, v, previous.size)
+	extents, _, err := s.differences(ctx, v, previous.source(), blocksync.Stored)
 	if err != nil {
 		s.opt.Logger.Warn("a volume cannot be compared with the provider; all blocks that may have changed are sent", "group", s.opt.GroupName, "volume", v.Name, "reason", err)
 		return false

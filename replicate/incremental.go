@@ -10,7 +10,6 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
-	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -173,7 +172,7 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 	for i, v := range o.Volumes {
 		var err error
 		if dst := s.destination(i, v, progress); s.opt.HashesOnly {
-			err = s.copyLeaves(ctx, &PointView{ctx, s.opt.Content, o.Point, v.ID, v.Size}, i, dst)
+			err = s.copyLeaves(ctx, sources[i], s.similarTo(ctx, v, dst), i, dst)
 		} else {
 			err = sources[i].Sync(ctx, dst, changes[i])
 		}
@@ -194,7 +193,7 @@ type nearVolume struct {
 
 func (v nearVolume) ReadAt(p []byte, off int64) error {
 	if v.read == nil || !v.read(v.id, p, off) {
-		return blockdiff.ErrUnreadable
+		return target.ErrIO
 	}
 	return nil
 }
@@ -245,28 +244,6 @@ func (s *IncrementalRestore) write(i int, v intercept.OriginVolume, off, n int64
 		s.noteLostLocked(v.Name, off+int64(at+skip), int64(length))
 		at += skip + length
 	}
-}
-
-// copyLeaves gives dst, which is volume number i, the leaves of remote without its content.
-func (s *IncrementalRestore) copyLeaves(ctx context.Context, remote *PointView, i int, dst blocksync.Destination) error {
-	comparison := blockdiff.Comparison{
-		Point: remote.Leaves(), Other: dst.Leaves, BatchBlocks: leavesAtOnce, Progress: dst.Progress,
-		Skip: func(off, end int64) int64 { return remote.holeBlocks(off, dst.DataFrom(off, end)) },
-		Visit: func(first int64, want, have []leaf.Leaf) (err error) {
-			for at, run := range blockdiff.Runs(want, have) {
-				if off := (first + at) * leaf.BlockSize; run[0] == 0 {
-					err = dst.Write(off, min(int64(len(run))*leaf.BlockSize, dst.Size-off), nil)
-				} else {
-					err = s.into.StoreLeaves(i, off, run)
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		},
-	}
-	return comparison.Run(ctx, 0, dst.Size)
 }
 
 // noteLostLocked adds a range to the result. Volumes are filled one after another.

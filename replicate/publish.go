@@ -5,29 +5,35 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"math/bits"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
-var errNotStaged = errors.New("a changed block is not in the staging volume")
+var (
+	errNotStaged = errors.New("a changed block is not in the staging volume")
+	errNotListed = errors.New("a changed block is not among those that the round is known to have written")
+)
 
 // packPublished starts sending the current epoch, which ends a round of which parts are staged.
 func (s *Shipper) packPublished(ctx context.Context, term uint64, ledger intercept.Ledger) error {
-	h, group, copier := s.current, s.opt.Group, codec.NewCopier()
-	c := newCommit(h.epoch, group.ID(), group.Timeline(), ledger.Committed)
-	for _, v := range h.epoch.Volumes() {
-		state, err := s.copyStaged(ctx, copier, &v, ledger.States[v.ID])
-		if errors.Is(err, errNotStaged) {
-			return s.packUnstaged(ctx, term, ledger)
-		} else if err != nil {
-			return fmt.Errorf("volume %s: completing a staged round: %w", v.Name, err)
-		}
-		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize, State: state})
+	h, group := s.current, s.opt.Group
+	c, copier, err := s.publish(ctx, ledger, true)
+	if errors.Is(err, errNotListed) {
+		c, copier, err = s.publish(ctx, ledger, false)
+	}
+	if errors.Is(err, errNotStaged) {
+		return s.packUnstaged(ctx, term, ledger)
+	} else if err != nil {
+		return err
 	}
 	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, nil, s.share), cancel: func() {}, done: make(chan struct{}), commit: c}
 	h.packing, h.accept = k, func() {}
@@ -39,39 +45,104 @@ func (s *Shipper) packPublished(ctx context.Context, term uint64, ledger interce
 	return nil
 }
 
-// copyStaged adds the blocks in which v differs from the provider's volume to copier. It takes the volume's old state hash, and returns
+// publish encodes the current epoch as copies from the staging volumes. With listed, it asks the provider only about the blocks that the
+// round has written, where those are known.
+func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed bool) (*chain.Commit, *codec.Copier, error) {
+	epoch, copier := s.current.epoch, codec.NewCopier()
+	c := newCommit(epoch, s.opt.Group.ID(), s.opt.Group.Timeline(), ledger.Committed)
+	for _, v := range epoch.Volumes() {
+		comparison := blocksync.Comparison{Local: s.localOf(&v), Fetch: true}
+		if listed {
+			comparison.Only = s.writtenInRound(ledger.Committed, &v)
+		}
+		state, err := s.copyStaged(ctx, copier, v.ID, comparison, ledger.States[v.ID])
+		if err == nil && comparison.Only != nil {
+			err = checkListed(ctx, v.ID, comparison.Local, state)
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("volume %s: completing a staged round: %w", v.Name, err)
+		}
+		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize, State: state})
+	}
+	return c, copier, nil
+}
+
+// writtenInRound returns the blocks of v that are staged at head or written after it, or nil if a restart has lost that list.
+func (s *Shipper) writtenInRound(head ident.Point, v *intercept.EpochVolume) *roaring64.Bitmap {
+	held, ok := s.staged.heldAt(head, s.headVolumes, v.ID)
+	if !ok {
+		return nil
+	}
+	written := roaring64.New()
+	for page, words := range held {
+		for i, word := range words {
+			for ; word != 0; word &= word - 1 {
+				written.Add(uint64(page*setPageBlocks) + uint64(64*i+bits.TrailingZeros64(word)))
+			}
+		}
+	}
+	for _, block := range blocksOf(v.Extents, v.Size, false) {
+		written.Add(uint64(block))
+	}
+	return written
+}
+
+// checkListed returns errNotListed unless all leaves of a volume add up to the state hash want.
+func checkListed(ctx context.Context, id ident.VolumeID, local blocksync.Local, want leaf.State) error {
+	const step = 1 << 14
+	var state leaf.State
+	for off := local.DataFrom(0, local.Size); off < local.Size; {
+		first := off / leaf.BlockSize
+		leaves, err := local.Leaves(ctx, first, min(step, blockdiff.Blocks(local.Size)-first))
+		if err != nil {
+			return err
+		}
+		for i, l := range leaves {
+			state = state.Replace(id, uint64(first)+uint64(i), 0, l)
+		}
+		off = local.DataFrom(min((first+step)*leaf.BlockSize, local.Size), local.Size)
+	}
+	if state != want {
+		return errNotListed
+	}
+	return nil
+}
+
+// copyStaged adds the blocks in which a volume differs from the provider's to copier. It takes the volume's old state hash, and returns
 // the new one.
-func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, v *intercept.EpochVolume, state leaf.State) (leaf.State, error) {
-	real, staging := s.headView(ctx, v.ID), s.headView(ctx, v.ID.Staging())
-	visit := func(first int64, before, after []leaf.Leaf) error {
-		var blocks []int64
-		var want []leaf.Leaf
-		for at, run := range blockdiff.Runs(after, before) {
-			off := (first + at) * leaf.BlockSize
-			copier.Add(v.ID, staging.volume, off, min(int64(len(run))*leaf.BlockSize, v.Size-off), before[at:], run)
-			for i := at; i < at+int64(len(run)); i++ {
-				state = state.Replace(v.ID, uint64(first+i), before[i], after[i])
-				if after[i] != 0 {
-					blocks, want = append(blocks, first+i), append(want, after[i])
+func (s *Shipper) copyStaged(ctx context.Context, copier *codec.Copier, id ident.VolumeID, c blocksync.Comparison, state leaf.State) (leaf.State, error) {
+	copied := roaring64.New()
+	err := s.headView(ctx, id).source().WithTimeout(resyncCallTimeout).Scan(ctx, c, func(b *blocksync.Batch) error {
+		for from, to := range b.Runs() {
+			for at, after := range blockdiff.Runs(b.Have[from:to], b.Want[from:to]) {
+				first, before := uint64(b.Blocks[from+at]), b.Want[from+at:]
+				off := int64(first) * leaf.BlockSize
+				copier.Add(id, id.Staging(), off, min(int64(len(after))*leaf.BlockSize, c.Size-off), before, after)
+				for i := range after {
+					state = state.Replace(id, first+uint64(i), before[i], after[i])
+				}
+				if after[0] != 0 {
+					copied.AddRange(first, first+uint64(len(after)))
 				}
 			}
 		}
-		if len(blocks) > 0 && staging.size != v.Size {
-			return errNotStaged
-		}
-		have, err := s.blockLeaves(staging, blocks)
-		if err == nil && !slices.Equal(have, want) {
-			return errNotStaged
-		}
-		return err
+		return nil
+	})
+	if err != nil || copied.IsEmpty() {
+		return state, err
 	}
-	comparison := blockdiff.Comparison{Other: s.leavesOf(v), BatchBlocks: leavesAtOnce, Visit: visit,
-		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-			ctx, cancel := context.WithTimeout(ctx, resyncCallTimeout) // a new session notices if no node can ingest the point
-			defer cancel()
-			return real.Leaves()(ctx, first, count)
-		},
-		Skip: func(off, end int64) int64 { return real.holeBlocks(off, v.New.(codec.Sparse).DataFrom(off, end)) }}
-	err := comparison.Run(ctx, 0, v.Size)
-	return state, err
+	return state, checkStaged(ctx, s.headView(ctx, id.Staging()), blocksync.Comparison{Local: c.Local, Only: copied})
+}
+
+// checkStaged returns errNotStaged unless the staging volume has the gateway's content in the blocks of c.
+func checkStaged(ctx context.Context, staging *PointView, c blocksync.Comparison) error {
+	if staging.size != c.Size {
+		return errNotStaged
+	}
+	return staging.source().WithTimeout(resyncCallTimeout).Scan(ctx, c, func(b *blocksync.Batch) error {
+		if len(b.Data)+len(b.Zero) > 0 {
+			return errNotStaged
+		}
+		return nil
+	})
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 )
 
@@ -36,13 +38,25 @@ func CreateRebased(ctx context.Context, old *intercept.Group, head Head, content
 	for i := range head.Volumes {
 		head.Volumes[i].Partial = false // the first copy resumes
 	}
-	r := NewIncrementalRestore(RestoreOptions{Group: old.ID(), Content: content, Dir: dir, Intercept: opt, HashesOnly: true})
+	r := NewIncrementalRestore(RestoreOptions{Group: old.ID(), Content: content, Dir: dir, Intercept: opt, HashesOnly: true, Similar: similarGroup{old}})
 	defer r.Close()
 	if err := r.Advance(ctx, head); err != nil {
 		return err
 	}
 	r.into.SetLocalCopy(old.LocalCopy())
 	return r.into.Finish()
+}
+
+// similarGroup is the Similar that has the leaves of an open group.
+type similarGroup struct{ group *intercept.Group }
+
+func (g similarGroup) Find(_ context.Context, want intercept.OriginVolume) (_ blocksync.Local, ok bool) {
+	for _, v := range g.group.Volumes() {
+		if v.ID() == want.ID {
+			return blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(v.Leaves), DataFrom: v.DataFrom}, true
+		}
+	}
+	return blocksync.Local{}, false
 }
 
 func createEmptyLike(old *intercept.Group, dir string, opt intercept.Options) error {

@@ -36,6 +36,9 @@ type RestoreOptions struct {
 	// HashesOnly restores no content, and makes the group keep intercept.HashesOnly. It must then be protected as the copy of a VM.
 	HashesOnly bool
 
+	// Similar is optional, and is used only with HashesOnly.
+	Similar Similar
+
 	// Images describes the disks of Continue. The provider refuses the takeover if they do not fit the group's volumes.
 	Images []chain.Image
 

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
@@ -38,7 +39,8 @@ func (opt *RestoreOptions) CheckSpaceForHead(ctx context.Context) error {
 // dataBytes returns the bytes of a volume that are not holes at p, as far as the provider answers.
 func (r *Remote) dataBytes(ctx context.Context, p ident.Point, v ident.VolumeID, size int64) (n int64) {
 	const step = 1 << 30 // its extents always fit into one reply
-	for off := r.DataFrom(ctx, p, v, 0, size); off < size; off = r.DataFrom(ctx, p, v, off+step, size) {
+	source := r.Source(p, chain.VolumeState{Volume: v, Size: size}, nil)
+	for off := source.DataFrom(ctx, 0, size); off < size; off = source.DataFrom(ctx, off+step, size) {
 		reply, err := r.calls.PointExtents(ctx, &rpc.PointExtentsRequest{Point: rpc.FromPoint(p), Volume: v.UUID[:], Offset: off, Length: min(step, size-off)})
 		if err != nil {
 			break

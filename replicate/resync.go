@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
@@ -23,11 +24,8 @@ import (
 // Resyncer is implemented by a Provider that reports stuck groups. It is safe for concurrent use.
 type Resyncer interface {
 	Content
-	SparseContent
 	// Stuck returns the report in the latest reply to OpenSession, Commit or CheckSession, or nil. It does not block.
 	Stuck(group ident.GroupID) *rpc.Stuck
-	// ReadableLeaves is like Leaves, but a block that the provider cannot read has a leaf that matches no content.
-	ReadableLeaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error)
 }
 
 var _ Resyncer = (*Remote)(nil)
@@ -38,11 +36,6 @@ func (r *Remote) Stuck(group ident.GroupID) *rpc.Stuck {
 		return s.(*rpc.Stuck)
 	}
 	return nil
-}
-
-// ReadableLeaves implements Resyncer.
-func (r *Remote) ReadableLeaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	return r.leaves(ctx, p, v, first, count, true)
 }
 
 // Resync describes a resync commit.
@@ -107,8 +100,9 @@ func (s *Shipper) packResync(ctx context.Context, term uint64, stuck *rpc.Stuck,
 	for i := range volumes {
 		v := &volumes[i]
 		v.Compare = false // the comparison with base replaces that with the previous point, which cannot be read
+		there := s.resync.provider.Source(base, chain.VolumeState{Volume: v.ID, Size: sizes[v.ID]}, nil).WithTimeout(resyncCallTimeout)
 		err := inBackground(func() (err error) {
-			v.Extents, states[v.ID], err = s.differences(ctx, readableContent{s.resync.provider}, base, v, sizes[v.ID])
+			v.Extents, states[v.ID], err = s.differences(ctx, v, there, blocksync.Readable)
 			return err
 		})
 		if err != nil {
@@ -169,20 +163,5 @@ func (s *Shipper) Readable(p ident.Point) ident.Point {
 	return p
 }
 
-// readableContent is the provider's content without the blocks that it cannot read. Its calls have a time limit, because the
-// base point may be deleted if the nodes recover in another way, and a call for a missing point is retried.
-type readableContent struct{ Resyncer }
-
+// resyncCallTimeout limits a call about a point that may be deleted or never be ingested, because a call for a missing point is retried.
 const resyncCallTimeout = 2 * time.Minute
-
-func (c readableContent) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	ctx, cancel := context.WithTimeout(ctx, resyncCallTimeout)
-	defer cancel()
-	return c.ReadableLeaves(ctx, p, v, first, count)
-}
-
-func (c readableContent) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
-	ctx, cancel := context.WithTimeout(ctx, resyncCallTimeout)
-	defer cancel()
-	return c.Resyncer.DataFrom(ctx, p, v, off, end)
-}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +38,9 @@ type store struct {
 	commits []*chain.Commit
 	kept    []ident.Point
 	content map[ident.VolumeID][]byte
+
+	compares  atomic.Bool  // sources use a comparingConn
+	hashBytes atomic.Int64 // which counts here
 
 	// fault, if set, is called before and after the effect of each call and may fail it.
 	fault func(call string, after bool) error

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
+	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 )
@@ -113,7 +114,7 @@ func (s *Shipper) packUnstaged(ctx context.Context, term uint64, ledger intercep
 	for i := range volumes {
 		v := &volumes[i]
 		real := s.headView(ctx, v.ID)
-		if v.Extents, _, err = s.differences(ctx, s.opt.Content, real.point, v, real.size); err != nil {
+		if v.Extents, _, err = s.differences(ctx, v, real.source(), blocksync.Stored); err != nil {
 			return fmt.Errorf("volume %s: comparing with %s: %w", v.Name, real.point, err)
 		}
 		v.Old = newPartialOld(real, nil, v.New)

@@ -36,9 +36,11 @@ type vmRig struct {
 
 const vmDiskBytes = 2<<20 + 512
 
-func newVMRig(t *testing.T) *vmRig {
+func newVMRig(t *testing.T) *vmRig { return newVMRigOf(t, vmDiskBytes) }
+
+func newVMRigOf(t *testing.T, size int) *vmRig {
 	r := &vmRig{rig: &rig{t: t, dir: t.TempDir(), store: newStore(), gateway: ident.NewUUID()}, rnd: rand.New(rand.NewPCG(testenv.Seed(t), 0)),
-		rounds: intercept.Rounds{PartialUpTo: intercept.FirstRound, Began: time.Now()}, sealed: map[leaf.State]bool{}, disk: make([]byte, vmDiskBytes)}
+		rounds: intercept.Rounds{PartialUpTo: intercept.FirstRound, Began: time.Now()}, sealed: map[leaf.State]bool{}, disk: make([]byte, size)}
 	r.store.fault = func(call string, after bool) error {
 		if call == "commit" && after {
 			if v := r.store.commits[len(r.store.commits)-1].Volumes[0]; v.Volume != r.id || !r.sealed[v.State] && (!v.Partial || len(r.sealed) > 1) {
@@ -50,9 +52,9 @@ func newVMRig(t *testing.T) *vmRig {
 	r.must(r.open(intercept.Create))
 	t.Cleanup(r.close)
 	r.must(r.group.SetLocalCopy(intercept.HashesOnly))
-	r.id = r.volume("v", vmDiskBytes).ID()
+	r.id = r.volume("v", int64(size)).ID()
 	r.start()
-	r.overwrite(0, vmDiskBytes, 16)
+	r.overwrite(0, size, 16)
 	r.settle()
 	return r
 }
@@ -96,7 +98,7 @@ func (r *vmRig) change(f func()) {
 // overwrite fills a range of the disk with random bytes below limit.
 func (r *vmRig) overwrite(off, n, limit int) {
 	r.change(func() {
-		for i := off; i < min(off+n, vmDiskBytes); i++ {
+		for i := off; i < min(off+n, len(r.disk)); i++ {
 			r.disk[i] = byte(r.rnd.IntN(limit))
 		}
 	})
@@ -115,7 +117,7 @@ func (r *vmRig) send(end int64) {
 }
 
 func (r *vmRig) round() {
-	r.send(vmDiskBytes)
+	r.send(int64(len(r.disk)))
 	r.store.mu.Lock()
 	r.sealed[stateOf(r.id, r.disk)] = true
 	r.store.mu.Unlock()

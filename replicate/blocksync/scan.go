@@ -33,8 +33,8 @@ type Local struct {
 	Reads    bool                       // Leaves reads the data, so that batches must be small
 }
 
-// LeavesOf returns the leaves of ascending blocks.
-func (l Local) LeavesOf(ctx context.Context, blocks []int64) ([]leaf.Leaf, error) {
+// leavesOf returns the leaves of ascending blocks.
+func (l Local) leavesOf(ctx context.Context, blocks []int64) ([]leaf.Leaf, error) {
 	leaves := make([]leaf.Leaf, 0, len(blocks))
 	for _, x := range pieces(blocks, l.Size) {
 		part, err := l.Leaves(ctx, x.Off/leaf.BlockSize, blockdiff.Blocks(x.Len))
@@ -121,7 +121,7 @@ func (s *Source) scan(ctx context.Context, c Comparison, workers *errgroup.Group
 	}
 	for b := range s.plan(ctx, c) {
 		if c.hash == nil {
-			if b.Have, err = c.LeavesOf(ctx, b.Blocks); err != nil {
+			if b.Have, err = c.leavesOf(ctx, b.Blocks); err != nil {
 				return err
 			}
 		}
@@ -156,13 +156,16 @@ func (s *Source) plan(ctx context.Context, c Comparison) iter.Seq[*Batch] {
 		if c.Reads || c.Mode != Stored {
 			most = compareBlocks
 		}
+		if c.Mode == Readable { // these calls have a time limit, and may read from a slow bucket
+			most /= batchesInFlight
+		}
 		for next, end := int64(0), blockdiff.Blocks(c.Size); next < end; {
 			b, first := new(Batch), next
 			for probe := c.DataFrom != nil; next < end && len(b.Blocks) < most; {
 				if probe {
 					next, probe = holes.skip(ctx, next)
 				}
-				stop := min(next+compareBlocks, end)
+				stop := min(next+int64(min(most, compareBlocks)), end)
 				b.Blocks, next = append(b.Blocks, sequence(next, stop)...), stop
 			}
 			if b.Bytes = min(next*leaf.BlockSize, c.Size) - first*leaf.BlockSize; !yield(b) {

@@ -182,18 +182,12 @@ func (d dirty) compare(ctx context.Context, m *blockMap, head *pointdev.Device) 
 	if bytes.Equal(head.Point.GetDigest(), d.since.Point.GetDigest()) {
 		return nil
 	}
-	was, err := pointdev.Leaves(d.since)(ctx, m.first(), int64(len(m.flags)))
+	err := pointdev.Changed(ctx, d.since, head, m.off, m.off+m.n, func(r target.Range) error {
+		m.set(r.Off, r.Len, dirtyFlag)
+		return nil
+	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", target.ErrIO, err)
-	}
-	is, err := pointdev.Leaves(head)(ctx, m.first(), int64(len(m.flags)))
-	if err != nil {
-		return fmt.Errorf("%w: %w", target.ErrIO, err)
-	}
-	for i := range m.flags {
-		if was[i] != is[i] {
-			m.flags[i] = dirtyFlag
-		}
 	}
 	return nil
 }

@@ -17,8 +17,8 @@ import (
 )
 
 // AdoptGroup creates a group that takes the cluster's group from over, provided that holder still has it. It returns once that
-// decision is durable. The group opens in the background, also after a restart.
-func (gw *Gateway) AdoptGroup(name string, from ident.GroupID, holder ident.UUID, settings group.Portable) error {
+// decision is durable. The group opens in the background, also after a restart. Unless the call fails, it takes over closing similar.
+func (gw *Gateway) AdoptGroup(name string, from ident.GroupID, holder ident.UUID, settings group.Portable, similar group.Similar) error {
 	if err := config.CheckGroupName(name); err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	}
@@ -34,7 +34,11 @@ func (gw *Gateway) AdoptGroup(name string, from ident.GroupID, holder ident.UUID
 	if err != nil {
 		return err
 	}
-	gw.working.Go(func() { _ = gw.open(gw.life, entry) }) // the entry records a failure
+	entry.Home.Similar = similar
+	gw.working.Go(func() {
+		defer similar.Close()
+		_ = gw.open(gw.life, entry) // the entry records a failure
+	})
 	return nil
 }
 

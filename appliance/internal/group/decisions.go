@@ -16,7 +16,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -222,26 +221,13 @@ type compareProgress struct {
 	at map[ident.VolumeID]int64 // end offset of the last comparison, in bytes
 }
 
-// Leaves implements replicate.Content.
-func (c *compareProgress) Leaves(ctx context.Context, p ident.Point, v ident.VolumeID, first uint64, count int) ([]leaf.Leaf, error) {
-	out, err := c.Content.Leaves(ctx, p, v, first, count)
-	if err == nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.at[v] = (int64(first) + int64(count)) * leaf.BlockSize
-	}
-	return out, err
-}
+var _ replicate.ComparisonWatcher = (*compareProgress)(nil)
 
-// DataFrom implements replicate.SparseContent.
-func (c *compareProgress) DataFrom(ctx context.Context, p ident.Point, v ident.VolumeID, off, end int64) int64 {
-	if sparse, ok := c.Content.(replicate.SparseContent); ok {
-		off = sparse.DataFrom(ctx, p, v, off, end)
-	}
+// Compared implements replicate.ComparisonWatcher.
+func (c *compareProgress) Compared(v ident.VolumeID, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.at[v] = off
-	return off
+	c.at[v] = end
 }
 
 // position returns the offset up to which a volume has been compared.

@@ -17,20 +17,8 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
-
-// leaves is content that returns its leaves unless err is set.
-type leaves struct {
-	replicate.Content
-	err error
-}
-
-func (l *leaves) Leaves(context.Context, ident.Point, ident.VolumeID, uint64, int) ([]leaf.Leaf, error) {
-	return nil, l.err
-}
 
 // An overwrite reports its comparison progress, also after starting over, and then reports that it is sending.
 func TestOverwriteTellsHowFar(t *testing.T) {
@@ -47,8 +35,7 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	source := &leaves{}
-	g.comparing = &compareProgress{Content: source, at: make(map[ident.VolumeID]int64)}
+	g.comparing = &compareProgress{at: make(map[ident.VolumeID]int64)}
 	if p := g.status().overwriting(); p != nil {
 		t.Errorf("without an overwrite: %+v", p)
 	}
@@ -56,23 +43,13 @@ func TestOverwriteTellsHowFar(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := g.Path.Volumes()[0].ID()
-	for _, x := range []struct {
-		first uint64
-		count int
-		err   error
-		done  int64
-	}{{0, 64, nil, 256 << 10}, {64, 64, errors.New("no answer"), 256 << 10}, {64, 64, nil, 512 << 10}, {0, 64, nil, 256 << 10}} {
-		source.err = x.err
-		if _, err := g.comparing.Leaves(t.Context(), ident.Point{}, id, x.first, x.count); !errors.Is(err, x.err) {
-			t.Fatal(err)
-		}
-		if p := g.status().overwriting(); p == nil || p.Done != x.done || p.Total != 1<<20 {
-			t.Errorf("blocks %d to %d: %+v, want %d bytes done", x.first, x.first+uint64(x.count), p, x.done)
+	for _, done := range []int64{256 << 10, 512 << 10, 256 << 10} {
+		g.comparing.Compared(id, done)
+		if p := g.status().overwriting(); p == nil || p.Done != done || p.Total != 1<<20 {
+			t.Errorf("%+v, want %d bytes done", p, done)
 		}
 	}
-	if _, err := g.comparing.Leaves(t.Context(), ident.Point{}, id, 128, 128); !errors.Is(err, source.err) {
-		t.Fatal(err)
-	}
+	g.comparing.Compared(id, 1<<20)
 	if p := g.status().overwriting(); p == nil || p.Total != 0 {
 		t.Errorf("all is compared: %+v", p)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -26,8 +27,15 @@ type Home struct {
 	Record     *Stored[Record]
 	configured config.Group
 	Traffic    rpc.Traffic // counts and limits the group's connections to the cluster
+	Similar    Similar     // set only while an adoption opens the group
 
 	roundInterval atomic.Int64 // see SetRoundInterval
+}
+
+// Similar has this host's versions of the disks of a machine that is being adopted.
+type Similar interface {
+	replicate.Similar
+	Close()
 }
 
 // Event publishes an event about this group.

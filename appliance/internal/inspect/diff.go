@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -15,9 +14,9 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept/leaf"
-	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target"
 )
 
 // diffBlocks is the number of blocks that are compared and read at a time: 1 MiB.
@@ -99,28 +98,19 @@ func (d *differ) run(ctx context.Context, volume string, limit int) (api.Snapsho
 // compare finds the changed ranges and their classes.
 func (d *differ) compare(ctx context.Context) error {
 	old, new := make([]byte, diffBlocks*leaf.BlockSize), make([]byte, diffBlocks*leaf.BlockSize)
-	comparison := blockdiff.Comparison{Point: pointdev.Leaves(d.old), Other: pointdev.Leaves(d.new), BatchBlocks: diffLeaves,
-		Visit: func(first int64, a, b []leaf.Leaf) error {
-			for i := 0; i < len(a); i += diffBlocks {
-				end := min(i+diffBlocks, len(a))
-				if slices.Equal(a[i:end], b[i:end]) {
-					continue
-				}
-				off := (first + int64(i)) * leaf.BlockSize
-				if err := d.window(off, old, new[:min(int64(end-i)*leaf.BlockSize, d.new.Size()-off)]); err != nil {
-					return err
-				}
+	next, size := int64(0), d.new.Size()
+	return pointdev.Changed(ctx, d.old, d.new, 0, size, func(r target.Range) error {
+		for next = max(next, r.Off); next < min(r.End(), size); {
+			n := min(int64(len(new)), size-next)
+			if err := cmp.Or(ctx.Err(), d.window(next, old, new[:n])); err != nil {
+				return err
 			}
-			d.report(api.Progress{What: "comparing", Done: min((first+int64(len(a)))*leaf.BlockSize, d.new.Size()), Total: d.new.Size(), Unit: "bytes"})
-			return nil
-		}}
-	return blockdiff.DataRuns(leaf.Run{Count: uint64(blockdiff.Blocks(d.new.Size()))}, diffLeaves, func(r leaf.Run) error {
-		return comparison.Run(ctx, int64(r.First)*leaf.BlockSize, int64(r.End())*leaf.BlockSize)
-	}, d.old, d.new)
+			next += n
+			d.report(api.Progress{What: "comparing", Done: next, Total: size, Unit: "bytes"})
+		}
+		return nil
+	})
 }
-
-// diffLeaves is the number of block hashes that one call requests. They cover 256 MiB.
-const diffLeaves = 1 << 16
 
 // window compares the content of the range at off whose length is len(new).
 func (d *differ) window(off int64, old, new []byte) error {

@@ -8,16 +8,13 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/clone"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate"
-	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
@@ -209,32 +206,6 @@ func At(calls rpc.ProviderClient, info *rpc.PointInfo, volume, point string) (*D
 		return New(calls, v.GetName()+"@"+point, info.GetPoint(), ident.VolumeID{UUID: id}, v.GetSize(), int(v.GetBlockSize())), nil
 	}
 	return nil, fmt.Errorf("%w: volume %q in point %q", api.ErrNotFound, volume, point)
-}
-
-// Leaves returns the source of the leaves that the provider has stored for p. Blocks beyond its end are zero.
-func Leaves(p *Device) blockdiff.Source {
-	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-		ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
-		defer cancel()
-		view, err := p.view(ctx)
-		if err != nil {
-			return nil, err
-		}
-		leaves, err := view.Leaves()(ctx, first, count)
-		return leaves, apierr.FromCluster(err)
-	}
-}
-
-// ComputeLeaves has the provider read count blocks of p and hash them, which also finds damage in its store.
-func ComputeLeaves(ctx context.Context, p *Device, first, count int64) ([]leaf.Leaf, error) {
-	r, err := p.calls.Leaves(ctx, &rpc.LeavesRequest{Point: p.Point, Volume: p.Volume.UUID[:], First: uint64(first), Count: uint32(count), Read: true})
-	if err != nil {
-		return nil, apierr.FromCluster(err)
-	}
-	if int64(len(r.GetLeaves())) != 8*count {
-		return nil, fmt.Errorf("provider sent %d bytes of leaves, want %d", len(r.GetLeaves()), 8*count)
-	}
-	return blockdiff.Decode(r.GetLeaves()), nil
 }
 
 // A file system tolerates a slow disk, but goes read-only or shuts down after one failed read. A host's read therefore waits for an

@@ -73,7 +73,7 @@ func (s *Verifier) RepairVolume(ctx context.Context, volume string, report func(
 	if err := errors.Join(s.comparable(ctx, g.Path.ID()), g.CheckFirstSync(v)); err != nil {
 		return out, err
 	}
-	x := &verification{path: g.Path, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit,
+	x := &verification{path: g.Path, conn: s.cluster.Conn, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit,
 		holdSealed: func(context.Context) (func(), error) { return func() {}, nil }}
 	release, err := g.HoldSealed(ctx) // for the whole repair
 	if err != nil {

@@ -10,24 +10,27 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/partial"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
-	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/intercept/poison"
 	"github.com/weirstor/weir/replicate/blockdiff"
+	"github.com/weirstor/weir/replicate/blocksync"
+	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target"
 )
 
 const (
-	verifyBlocks = 1024 // blocks compared at a time: 4 MiB
+	verifyBlocks = 1024 // maximum length of a listed range: 4 MiB
 	verifyPasses = 5    // maximum number of passes over ranges that hosts are writing
 	verifyRanges = 1024 // maximum number of differing ranges listed
 )
@@ -105,7 +108,7 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 			out.Machines, out.Equal = append(out.Machines, *m), out.Equal && m.Suspect == nil // a machine that cannot be read is no difference
 		}
 	}
-	x := &verification{path: g.Path, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit, holdSealed: g.HoldSealed}
+	x := &verification{path: g.Path, conn: s.cluster.Conn, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit, holdSealed: g.HoldSealed}
 	for _, v := range volumes {
 		r, err := x.verifyVolume(ctx, v, report)
 		if err != nil {
@@ -166,6 +169,7 @@ func (s *Verifier) verifyDisks(ctx context.Context, g *group.Group, v ident.Volu
 // verification compares the volumes of one group with its newest point.
 type verification struct {
 	path        *intercept.Group
+	conn        *rpc.Client
 	calls       rpc.ProviderClient
 	sealedPoint func(context.Context) (ident.Point, error)
 	holdSealed  func(context.Context) (release func(), err error)
@@ -174,7 +178,7 @@ type verification struct {
 // verifyVolume compares one volume with the newest point.
 func (g *verification) verifyVolume(ctx context.Context, v *intercept.Volume, report func(api.Progress)) (api.VerifyVolume, error) {
 	out := api.VerifyVolume{Volume: v.Name()}
-	suspects := []leaf.Run{{Count: uint64(blockdiff.Blocks(v.Size()))}}
+	var suspects []leaf.Run
 	var point ident.Point
 	for pass := range verifyPasses {
 		if pass == 1 { // in the copy of a machine, an open round explains a difference
@@ -242,60 +246,69 @@ func (g *verification) compareStates(ctx context.Context, v *intercept.Volume, p
 	return nil
 }
 
-// differing returns the parts of ranges in which the live volume differs from point. A part that is damaged on either side counts
-// as differing, and is noted in res.
-func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, ranges []leaf.Run,
-	res *api.VerifyVolume, report func(api.Progress)) ([]leaf.Run, error) {
-	var total, before int64
-	for _, r := range ranges {
-		total += int64(r.Count)
-	}
-	var out []leaf.Run
-	there := pointdev.New(g.calls, v.Name(), rpc.FromPoint(point), v.ID(), v.Size(), v.BlockSize())
-	comparison := blockdiff.Comparison{
-		Point: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
-			leaves, err := pointdev.ComputeLeaves(ctx, there, first, count)
-			if errors.Is(err, rpc.ErrDamaged) {
-				noteDamage(res, "provider", err)
-				return nil, blockdiff.ErrUnreadable
-			}
-			return leaves, err
-		},
-		Other:       g.ownLeaves(v, res),
-		BatchBlocks: verifyBlocks,
-		Visit: func(first int64, theirs, ours []leaf.Leaf) error {
-			for at, run := range blockdiff.Runs(theirs, ours) {
-				if last := len(out) - 1; at > 0 && last >= 0 && int64(out[last].End()) == first+at {
-					out[last].Count += uint64(len(run))
-				} else {
-					out = append(out, leaf.Run{First: uint64(first + at), Count: uint64(len(run))})
-				}
-			}
-			return nil
-		},
-	}
-	for _, r := range ranges {
-		err := blockdiff.DataRuns(r, verifyBlocks, func(part leaf.Run) error {
-			err := comparison.Run(ctx, int64(part.First)*leaf.BlockSize, int64(part.End())*leaf.BlockSize)
-			report(api.Progress{What: "comparing " + v.Name(), Done: (before + int64(part.End()) - int64(r.First)) * leaf.BlockSize,
-				Total: total * leaf.BlockSize, Unit: "bytes"})
-			return err
-		}, intercept.Occupied{Volume: v}, there)
-		if err != nil {
-			return nil, err
+// differing returns the parts of suspects in which the live volume differs from point. Without suspects, it compares the whole volume.
+// A part that is damaged on either side counts as differing, and is noted in res.
+func (g *verification) differing(ctx context.Context, v *intercept.Volume, point ident.Point, suspects []leaf.Run,
+	res *api.VerifyVolume, report func(api.Progress)) (out []leaf.Run, _ error) {
+	c := blocksync.Comparison{Mode: blocksync.Computed, Local: blocksync.Local{Size: v.Size(), DataFrom: occupiedFrom(v)}}
+	own, progress := g.ownLeaves(v, c.Size, res), api.Progress{What: "comparing " + v.Name(), Total: c.Size, Unit: "bytes"}
+	if suspects == nil {
+		own = blockdiff.Sparse(own, c.DataFrom)
+	} else {
+		c.Only = roaring64.New()
+		for _, r := range suspects {
+			c.Only.AddRange(r.First, r.End())
 		}
-		before += int64(r.Count)
-		report(api.Progress{What: "comparing " + v.Name(), Done: before * leaf.BlockSize, Total: total * leaf.BlockSize, Unit: "bytes"})
+		progress.Total = int64(c.Only.GetCardinality()) * leaf.BlockSize
 	}
-	return out, nil
+	var ownErr error
+	c.Leaves = func(_ context.Context, first, count int64) (leaves []leaf.Leaf, _ error) {
+		leaves, ownErr = own(ctx, first, count)
+		return leaves, ownErr
+	}
+	err := blocksync.SourceAt(g.conn, point, chain.VolumeState{Volume: v.ID(), Size: c.Size}, nil).Scan(ctx, c, func(b *blocksync.Batch) error {
+		if b.Damage != nil {
+			noteDamage(res, "provider", apierr.FromCluster(b.Damage))
+		}
+		for _, block := range slices.Sorted(slices.Values(slices.Concat(b.Data, b.Zero))) {
+			if last := len(out) - 1; last >= 0 && out[last].End() == uint64(block) && out[last].Count < verifyBlocks {
+				out[last].Count++
+			} else {
+				out = append(out, leaf.Run{First: uint64(block), Count: 1})
+			}
+		}
+		progress.Done += b.Bytes
+		report(progress)
+		return nil
+	})
+	return out, cmp.Or(ownErr, apierr.FromCluster(err))
+}
+
+// occupiedFrom returns a function that finds the next offset at which the leaves or the file of v show data.
+func occupiedFrom(v *intercept.Volume) func(off, end int64) int64 {
+	return func(off, end int64) int64 {
+		for step, stop := int64(blockdiff.RunBytesMax), min(end, v.Size()); off < stop; step = min(2*step, 16<<30) {
+			extents, err := intercept.Occupied{Volume: v}.Extents(off, min(step, stop-off))
+			if err != nil || len(extents) == 0 {
+				return off // a read reports the error
+			}
+			for _, x := range extents {
+				if x.Kind == target.Data {
+					return x.Off
+				}
+				off = x.Off + x.Len
+			}
+		}
+		return end
+	}
 }
 
 // ownLeaves returns the gateway's side of a comparison. Without a local copy, that is the stored leaves, which rounds compare with the machine.
-func (g *verification) ownLeaves(v *intercept.Volume, res *api.VerifyVolume) blockdiff.Source {
+func (g *verification) ownLeaves(v *intercept.Volume, size int64, res *api.VerifyVolume) blockdiff.Source {
 	if g.path.LocalCopy() != intercept.FullCopy {
 		return blockdiff.Stored(v.Leaves)
 	}
-	return blockdiff.Hashed(func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }, v.Size(), make([]byte, verifyBlocks*leaf.BlockSize))
+	return blockdiff.Hashed(func(p []byte, off int64) error { return readMarkingDamage(v, p, off, res) }, size, make([]byte, blockdiff.RunBytesMax))
 }
 
 // noteDamage records in res that one side cannot read some of its content.

@@ -264,20 +264,9 @@ func (s *Service) advance(ctx context.Context, machine string) error {
 	if a == nil {
 		return nil
 	}
-	if a.Replace {
-		if err := s.gateway.DropGroup(ctx, machine, !a.Discard && s.hasUnsent(machine)); err != nil {
-			return fmt.Errorf("deleting the outdated copy of machine %s: %w", machine, err)
-		}
-		next := *a
-		next.Replace = false
-		if err := store(s, machine, adoptionName, next); err != nil {
-			return err
-		}
-		*a = next
-	}
 	entry := s.groups.Named(machine)
-	if entry == nil {
-		return s.gateway.AdoptGroup(machine, a.Group, a.Holder, a.Settings.Group)
+	if entry == nil || a.Replace {
+		return s.createAdopted(ctx, machine, a)
 	}
 	switch st := entry.Current(); {
 	case st.Err != nil:
@@ -293,6 +282,28 @@ func (s *Service) advance(ctx context.Context, machine string) error {
 	}
 	_, err := s.protect(ctx, machine, a.VM, vm.Domain{Name: a.VM.Name, UUID: a.UUID})
 	return err
+}
+
+// createAdopted deletes the outdated copy of a machine, and creates the group that adopts it. The caller holds mu.
+func (s *Service) createAdopted(ctx context.Context, machine string, a *adoption) (err error) {
+	similar := s.openSimilar(machine, a)
+	defer func() {
+		if err != nil {
+			similar.Close()
+		}
+	}()
+	if a.Replace {
+		if err := s.gateway.DropGroup(ctx, machine, !a.Discard && s.hasUnsent(machine)); err != nil {
+			return fmt.Errorf("deleting the outdated copy of machine %s: %w", machine, err)
+		}
+		next := *a
+		next.Replace = false
+		if err := store(s, machine, adoptionName, next); err != nil {
+			return err
+		}
+		*a = next
+	}
+	return s.gateway.AdoptGroup(machine, a.Group, a.Holder, a.Settings.Group, similar)
 }
 
 // failAdoption removes what an adoption has created. The caller holds mu.

@@ -38,7 +38,7 @@ type Protections interface {
 
 // Gateway creates and deletes the groups of machines that change their gateway.
 type Gateway interface {
-	AdoptGroup(name string, from ident.GroupID, holder ident.UUID, settings group.Portable) error
+	AdoptGroup(name string, from ident.GroupID, holder ident.UUID, settings group.Portable, similar group.Similar) error
 	DropGroup(ctx context.Context, name string, keep bool) error
 }
 

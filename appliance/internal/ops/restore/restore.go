@@ -58,6 +58,7 @@ func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionReques
 func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) ([]replicate.LostBlocks, error) {
 	r := &restorer{home: home, proc: home.Proc, report: report}
 	err := r.run(ctx)
+	home.Similar = nil // a later restore must not use it
 	return r.lost, err
 }
 
@@ -205,7 +206,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	} else {
 		old := intercept.OpenOldContent(r.proc.Files.FS(), r.home.Dir())
 		defer old.Close()
-		opt.Near = old.ReadAt
+		opt.Near, opt.Similar = old.ReadAt, r.home.Similar
 		opt.HashesOnly = !f.Holder.IsZero() && !r.proc.InPair() // the first round reads the content from the VM
 		filled, err := replicate.Restore(ctx, opt)
 		if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"iter"
 	"slices"
 
@@ -13,65 +12,6 @@ import (
 
 // Source returns the leaves of count blocks, starting at block first. It must not change a slice that it has returned.
 type Source func(ctx context.Context, first, count int64) ([]leaf.Leaf, error)
-
-// ErrUnreadable is returned by a Source to make all the requested blocks count as different, instead of ending the
-// comparison.
-var ErrUnreadable = errors.New("the blocks cannot be read")
-
-// Comparison compares a volume at a recovery point with another version of the volume.
-type Comparison struct {
-	Point, Other Source
-	BatchBlocks  int64 // the most leaves that are requested at once
-
-	// Visit is called for each batch, in address order, with the leaves from block first on. It may keep the slices.
-	Visit func(first int64, point, other []leaf.Leaf) error
-
-	// Skip is optional. It returns the number of blocks at the start of the byte range [off, end) that are a hole on both
-	// sides. Since this may take a request to the provider, it is called only after a batch in which Point is all zero.
-	Skip func(off, end int64) int64
-
-	// Progress is optional. It is called after each batch with the number of bytes that were compared or skipped.
-	Progress func(n int64)
-}
-
-// Run compares the blocks that overlap the byte range [off, end).
-func (c *Comparison) Run(ctx context.Context, off, end int64) error {
-	for first, stop := off/leaf.BlockSize, Blocks(end); first < stop; {
-		point, other, err := c.batch(ctx, first, min(c.BatchBlocks, stop-first))
-		if err != nil {
-			return err
-		}
-		if err := c.Visit(first, point, other); err != nil {
-			return err
-		}
-		next := first + int64(len(point))
-		if c.Skip != nil && next < stop && AllZero(point) {
-			next += c.Skip(next*leaf.BlockSize, end)
-		}
-		if c.Progress != nil {
-			c.Progress(min(next*leaf.BlockSize, end) - first*leaf.BlockSize)
-		}
-		first = next
-	}
-	return nil
-}
-
-func (c *Comparison) batch(ctx context.Context, first, count int64) (point, other []leaf.Leaf, err error) {
-	if point, err = c.Point(ctx, first, count); err == nil {
-		other, err = c.Other(ctx, first, count)
-	}
-	if !errors.Is(err, ErrUnreadable) {
-		return point, other, err
-	}
-	if point == nil {
-		point = make([]leaf.Leaf, count)
-	}
-	other = make([]leaf.Leaf, count)
-	for i, l := range point {
-		other[i] = ^l
-	}
-	return point, other, nil
-}
 
 // RunBytesMax is the length of the longest run that Runs yields.
 const RunBytesMax = 1 << 20
@@ -119,6 +59,17 @@ func Stored(fill func(dst []leaf.Leaf, first int64) error) Source {
 	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 		out := make([]leaf.Leaf, count)
 		return out, cmp.Or(fill(out, first), ctx.Err())
+	}
+}
+
+// Sparse returns a Source that does not call s for a request that lies in a hole. dataFrom returns the first offset in [off, end) that
+// may hold data, or end.
+func Sparse(s Source, dataFrom func(off, end int64) int64) Source {
+	return func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
+		if end := (first + count) * leaf.BlockSize; dataFrom(first*leaf.BlockSize, end) == end {
+			return make([]leaf.Leaf, count), ctx.Err()
+		}
+		return s(ctx, first, count)
 	}
 }
 
