@@ -69,7 +69,7 @@ func (s *Shipper) publish(ctx context.Context, ledger intercept.Ledger, listed b
 
 // writtenInRound returns the blocks of v that are staged at head or written after it, or nil if a restart has lost that list.
 func (s *Shipper) writtenInRound(head ident.Point, v *intercept.EpochVolume) *roaring64.Bitmap {
-	held, ok := s.staged.heldAt(head, s.headVolumes, v.ID)
+	held, ok := s.lastPart.heldAt(head, s.headVolumes, v.ID)
 	if !ok {
 		return nil
 	}

@@ -90,11 +90,16 @@ func TestOnlyDifferencesAreFetched(t *testing.T) {
 			t.Fatalf("%d blocks differed; found %d bytes, and received %d", blocks, d.Bytes(), a.Received())
 		}
 		second, blocks := changed(rng, first)
-		b, _ := commit(p, second, nil)
+		b, newer := commit(p, second, nil)
 		d = must(b.CompareSince(t.Context(), disk, since, a.State()))
 		must(b.Apply(t.Context(), disk, d, quiet))
 		if !bytes.Equal(disk, second) || d.Compared != blocks*leaf.BlockSize {
 			t.Fatalf("%d blocks changed, and %d bytes were compared", blocks, d.Compared)
+		}
+		d = must(a.CompareSince(t.Context(), disk, newer, b.State()))
+		must(a.Apply(t.Context(), disk, d, quiet))
+		if !bytes.Equal(disk, first) || d.Compared != blocks*leaf.BlockSize {
+			t.Fatalf("%d blocks were undone, and %d bytes were compared", blocks, d.Compared)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func (d *differ) compare(ctx context.Context) error {
 	old, new := make([]byte, diffBlocks*leaf.BlockSize), make([]byte, diffBlocks*leaf.BlockSize)
 	next, size := int64(0), d.new.Size()
 	return pointdev.Changed(ctx, d.old, d.new, 0, size, func(r target.Range) error {
-		for next = max(next, r.Off); next < min(r.End(), size); {
+		for next = max(next, r.Off-r.Off%int64(len(new))); next < min(r.End(), size); {
 			n := min(int64(len(new)), size-next)
 			if err := cmp.Or(ctx.Err(), d.window(next, old, new[:n])); err != nil {
 				return err

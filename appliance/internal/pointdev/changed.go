@@ -26,7 +26,7 @@ func Changed(ctx context.Context, a, b *Device, off, end int64, visit func(targe
 			a, b = b, a
 			x, err = b.explainSince(ctx, a, off, end)
 		}
-		if err != nil { // for example, no single node has both points
+		if err != nil || !bytes.Equal(x.GetSince().GetDigest(), a.Point.GetDigest()) { // the node is old, or lacks one of the points
 			return changedByLeaves(ctx, a, b, off, end, visit)
 		}
 		next := x.GetEnd()
