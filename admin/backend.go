@@ -42,6 +42,7 @@ type Backend struct {
 	Scrubber       Scrubber
 	IndexRebuilder IndexRebuilder
 	Clones         Clones
+	Seeds          Seeds
 	Pins           Pins
 	Cluster        Cluster
 	Membership     Membership

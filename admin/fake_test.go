@@ -46,6 +46,7 @@ type allTopics interface {
 	IndexRebuilder
 	Clones
 	Pins
+	Seeds
 	Cluster
 	Membership
 	Rights() Rights
@@ -72,7 +73,7 @@ func backendOf(f allTopics) Backend {
 		LagExplainer: f, Volumes: f, Importer: f, Answers: f, Packaging: f, Snapshots: f, PointNames: f,
 		Moments: f, Schedules: f, Retention: f, Retirements: f, Quotas: f, Locks: f, PointReader: f, PointFiles: f, Exporter: f,
 		Explainer: f, Differ: f, Places: f, TopFiler: f, Worker: f, Disks: f, DiskRepairer: f,
-		Machines: f, Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Cluster: f, Membership: f, Rights: f.Rights(),
+		Machines: f, Scrubber: f, IndexRebuilder: f, Clones: f, Pins: f, Seeds: f, Cluster: f, Membership: f, Rights: f.Rights(),
 		Plans: f, Runs: f, PlanCutovers: f,
 		Mover: f, Migrations: f, Failbacks: f, FailbackRuns: f, Failovers: f, Reverter: f, Protections: f, VMs: f, Restorer: f, Pair: f,
 	}

@@ -102,7 +102,7 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	b, board := opt.Backend, jobService{s.jobs, s.status}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
 		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements), vmRoutes(b.VMs), restoreRoutes(b.Restorer), planRoutes(b), pairRoutes(b.Pair, s.jobs),
-		failbackRunRoutes(b.FailbackRuns),
+		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds),
 		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
 		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {

@@ -29,6 +29,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/internal/scrub"
+	"github.com/weirstor/weir/appliance/internal/seeds"
 	"github.com/weirstor/weir/appliance/internal/standby"
 	"github.com/weirstor/weir/appliance/internal/verify"
 	"github.com/weirstor/weir/appliance/internal/vms"
@@ -59,6 +60,7 @@ func (s *System) API() admin.Backend {
 		IndexRebuilder: s.clusterNode,
 		Clones:         s.clones,
 		Machines:       s.machines,
+		Seeds:          s.seeds,
 		Retirements:    s.retirements,
 		Pins:           s.pins,
 		Cluster:        s.membership, Membership: s.membership,
@@ -82,6 +84,8 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s := &System{proc: p, cluster: c, groups: groups}
 	s.adminPort = adminport.New(p, l.token, l.browsers)
 	s.clusterNode = node.New(p)
+	s.seeds = seeds.New(p, c)
+	s.clusterNode.Seeds = s.seeds.Set
 	s.renewals = cluster.NewRenewer(p)
 	s.selfReport = group.NewSelfReport(groups)
 	c.OnPoll(groups.RememberStandbyDisks)

@@ -40,6 +40,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/appliance/internal/scrub"
+	"github.com/weirstor/weir/appliance/internal/seeds"
 	"github.com/weirstor/weir/appliance/internal/standby"
 	"github.com/weirstor/weir/appliance/internal/verify"
 	"github.com/weirstor/weir/appliance/internal/vms"
@@ -56,6 +57,7 @@ type System struct {
 
 	adminPort   *adminport.Port
 	clusterNode *node.Node
+	seeds       *seeds.Service
 	cluster     *cluster.Client
 	renewals    *cluster.Renewer
 	groups      *group.Set
@@ -211,6 +213,7 @@ func (s *System) start(ctx context.Context, l restartState) error {
 	if err := s.adminPort.Start(s.API()); err != nil {
 		return err
 	}
+	s.seeds.Start()
 	if s.proc.Role != api.RoleGateway {
 		if err := s.clusterNode.Start(ctx, node, clones.NewNodeService(s.clones, frontend.NewNodeAccess(s.frontends), node.Identity.Name), s.adminPort.Audit); err != nil {
 			return err

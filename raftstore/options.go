@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/writeback"
+	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -71,7 +72,8 @@ type Options struct {
 
 	ScrubEvery time.Duration // time from the end of a scrub to the next scheduled one; 0: never
 
-	Lending DedupScope // which groups deduplicate against which others; default: all
+	Lending DedupScope     // which groups deduplicate against which others; default: all
+	Seeds   blockref.Seeds // the disk images that were carried to this node; may be nil
 
 	Clones     Clones     // serves clones at this node; nil: it serves none
 	PlanMover  PlanMover  // starts the machines of a recovery plan after a cutover; nil: this node runs no plans

@@ -31,7 +31,7 @@ const (
 	probeStep        = 1 << 20  // a probe reads probeBytes out of every probeStep bytes
 	probeBytes       = 128 << 10
 
-	queryTimeout = 20 * time.Second // after this, the rest of the epoch is sent without deduplication
+	queryTimeout = 20 * time.Second // after this, the blocks are sent without deduplication
 )
 
 // dedupPolicy is the Shipper's deduplication state across epochs. It is used by Run's goroutine.
@@ -40,9 +40,19 @@ type dedupPolicy struct {
 	off    bool // the session's provider does not offer deduplication
 	misses int  // consecutive epochs without a hit
 	skip   int  // epochs to skip before the next query
+	seeds  seedState
 
 	expected atomic.Pointer[expectedPoint] // see Shipper.ExpectPoint
 }
+
+// seedState says whether the cluster had seeds at the latest reply. With seeds, queries that miss or fail say nothing about the next ones.
+type seedState int
+
+const (
+	seedsUnknown seedState = iota
+	seedsAbsent
+	seedsPresent
+)
 
 // shouldQuery reports whether to make deduplication queries for an epoch with n written bytes.
 func (b *dedupPolicy) shouldQuery(n int64, expected bool) bool {
@@ -61,11 +71,14 @@ func (b *dedupPolicy) shouldQuery(n int64, expected bool) bool {
 
 // record updates the backoff from the results of one epoch's queries.
 func (b *dedupPolicy) record(l *epochDedup) {
+	if l == nil {
+		return
+	}
+	b.seeds = l.seeds
 	switch {
-	case l == nil:
 	case l.off:
 		b.off = true
-	case l.found > 0:
+	case l.found > 0, l.seeds == seedsPresent:
 		b.misses, b.skip = 0, 0
 	case l.queried > 0:
 		b.misses = min(b.misses+1, missesMax)
@@ -83,7 +96,7 @@ func (s *Shipper) startDedup(term uint64, n int64, probe bool) *epochDedup {
 		return nil
 	}
 	return &epochDedup{lender: s.dedup.lender, group: s.opt.Group.ID(), term: term, loan: DedupChallenge{Cluster: s.cluster()}, stages: s.stages,
-		probe: probe && expected == 0, expected: expected}
+		probe: probe && expected == 0, expected: expected, seeds: s.dedup.seeds}
 }
 
 // epochDedup is the deduplication state of one epoch. The epoch's pieces use it concurrently.
@@ -99,6 +112,7 @@ type epochDedup struct {
 	loan           DedupChallenge
 	off            bool // the provider does not offer deduplication
 	failed         bool
+	seeds          seedState
 	queried, found int // blocks
 }
 
@@ -133,10 +147,10 @@ func (b volumeDedup) Stored(ctx context.Context, off, end int64) (map[int64]pack
 			return stored, err
 		}
 		found := func(i int, at pack.Location) { stored[blocks[i]] = at }
-		if finder, ok := b.lender.(pointFinder); ok && b.expected != 0 {
-			b.find(ctx, finder.inPoint(b.expected, blocks), leaves, indexesOf(leaves), found)
+		if b.expected != 0 {
+			b.find(ctx, blocks, leaves, indexesOf(leaves), found)
 		} else {
-			b.find(ctx, b.lender, leaves, nearHits(b.find(ctx, b.lender, leaves, hooksOf(leaves), found), leaves), found)
+			b.find(ctx, blocks, leaves, nearHits(b.find(ctx, blocks, leaves, hooksOf(leaves), found), leaves), found)
 		}
 		off = (blocks[len(blocks)-1] + 1) * leaf.BlockSize
 	}
@@ -164,6 +178,7 @@ func hooksOf(leaves []leaf.Leaf) (hooks []int) {
 // probeHits reports whether the provider stores a block in a few short parts of [off, end). It spares new data a second pass of
 // reading and hashing, and may miss duplicates that are shorter than probeStep.
 func (b volumeDedup) probeHits(ctx context.Context, off, end int64) (bool, error) {
+	var blocks []int64
 	var leaves []leaf.Leaf
 	for _, open := b.terms(); open && off < end && len(leaves) < queryBlocks-probeBytes/leaf.BlockSize; off += probeStep {
 		written := b.change.Within(off, end)
@@ -175,13 +190,13 @@ func (b volumeDedup) probeHits(ctx context.Context, off, end int64) (bool, error
 			continue
 		}
 		off = max(off, written[0].Off)
-		_, part, err := b.next(off, min(end, off+probeBytes))
+		numbers, part, err := b.next(off, min(end, off+probeBytes))
 		if err != nil {
 			return false, err
 		}
-		leaves = append(leaves, part...)
+		blocks, leaves = append(blocks, numbers...), append(leaves, part...)
 	}
-	return len(b.find(ctx, b.lender, leaves, hooksOf(leaves), func(int, pack.Location) {})) > 0, nil
+	return len(b.find(ctx, blocks, leaves, hooksOf(leaves), func(int, pack.Location) {})) > 0, nil
 }
 
 // hashBlocks is the number of blocks read at a time, few enough to stay in the CPU cache.
@@ -225,37 +240,46 @@ func nearHits(hits []int, leaves []leaf.Leaf) (out []int) {
 }
 
 // find queries the leaves at the indexes in wanted. It calls found for each one that the provider stores, and returns
-// those indexes. A failed query disables deduplication for the rest of the epoch.
-func (l *epochDedup) find(ctx context.Context, lender Deduplicator, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
+// those indexes. Unless the cluster has seeds, a failed query disables deduplication for the rest of the epoch.
+func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Leaf, wanted []int, found func(int, pack.Location)) (hits []int) {
 	if len(wanted) == 0 {
 		return nil
 	}
-	defer l.stages.Await()()
+	defer b.stages.Await()()
 	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Location, len(wanted))
+	at := blockQuery{volume: b.change.Volume, blocks: make([]int64, len(wanted)), point: b.expected}
 	for i, w := range wanted {
-		q[i] = leaves[w]
+		q[i], at.blocks[i] = leaves[w], blocks[w]
 	}
 	var loan DedupChallenge
-	err := timed(ctx, l.stages, func(ctx context.Context) (err error) {
+	err := timed(ctx, b.stages, func(ctx context.Context) (err error) {
 		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
-		loan, err = lender.Find(limited, l.group, l.term, q, got)
+		if finder, ok := b.lender.(blockFinder); ok {
+			loan, err = finder.findAt(limited, b.group, b.term, at, q, got)
+		} else {
+			loan, err = b.lender.Find(limited, b.group, b.term, q, got)
+		}
 		return err
 	})
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.queried += len(wanted)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.queried += len(wanted)
 	if err != nil || loan.Challenge == nil {
-		l.failed, l.off = true, l.off || err == nil || status.Code(err) == codes.Unimplemented
+		b.off = b.off || err == nil || status.Code(err) == codes.Unimplemented
+		b.failed = b.off || b.seeds != seedsPresent
 		return nil
 	}
-	l.loan.Challenge = loan.Challenge
+	b.loan.Challenge, b.seeds = loan.Challenge, seedsAbsent
+	if loan.Seeded {
+		b.seeds = seedsPresent
+	}
 	for i, w := range wanted {
 		if !got[i].IsZero() {
 			hits = append(hits, w)
 			found(w, got[i])
 		}
 	}
-	l.found += len(hits)
+	b.found += len(hits)
 	return hits
 }

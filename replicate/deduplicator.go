@@ -29,6 +29,7 @@ type Deduplicator interface {
 type DedupChallenge struct {
 	Cluster   ident.ClusterID
 	Challenge []byte // blockref.ChallengeBytes
+	Seeded    bool   // the cluster has seeds
 }
 
 var _ Deduplicator = (*Remote)(nil)
@@ -36,6 +37,27 @@ var _ Deduplicator = (*Remote)(nil)
 // Find implements Deduplicator. It leaves DedupChallenge.Cluster for the caller to fill in.
 func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
 	return r.find(ctx, &rpc.FindRequest{Group: group.UUID[:], Term: term}, leaves, locations)
+}
+
+// blockQuery gives the positions of the leaves in a query. The provider looks at those positions in its seeds, or in a point of the group.
+type blockQuery struct {
+	volume ident.VolumeID
+	blocks []int64 // ascending
+	point  uint64  // its number, or 0
+}
+
+// blockFinder is implemented by a Deduplicator that can use the positions of leaves.
+type blockFinder interface {
+	findAt(ctx context.Context, group ident.GroupID, term uint64, at blockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error)
+}
+
+func (r *Remote) findAt(ctx context.Context, group ident.GroupID, term uint64, at blockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
+	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Point: at.point, Volume: at.volume.UUID[:]}
+	var previous int64
+	for _, b := range at.blocks {
+		q.Steps, previous = append(q.Steps, uint64(b-previous)), b
+	}
+	return r.find(ctx, q, leaves, locations)
 }
 
 func (r *Remote) find(ctx context.Context, q *rpc.FindRequest, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
@@ -53,7 +75,7 @@ func (r *Remote) find(ctx context.Context, q *rpc.FindRequest, leaves []leaf.Lea
 	if n := len(reply.GetChallenge()); n != blockref.ChallengeBytes {
 		return DedupChallenge{}, fmt.Errorf("%w: challenge of %d bytes", blockref.ErrBad, n)
 	}
-	return DedupChallenge{Challenge: reply.GetChallenge()}, blockref.Found(reply.GetRuns(), locations)
+	return DedupChallenge{Challenge: reply.GetChallenge(), Seeded: reply.GetSeeded()}, blockref.Found(reply.GetRuns(), locations)
 }
 
 // PutBorrowed implements Deduplicator.

@@ -104,7 +104,7 @@ func newRoot(out, errOut io.Writer) *cobra.Command {
 		}
 	}
 	add("Protect and recover machines", setup.Command(), protect.Command(), recovery.MachineCommand(), status.Command(), points.SnapshotCommand(),
-		restore.Command(), recovery.PlansCommand(), recovery.DrillCommand(), recovery.FailoverCommand(), recovery.FailbackCommand())
+		restore.Command(), recovery.PlansCommand(), recovery.DrillCommand(), recovery.FailoverCommand(), recovery.FailbackCommand(), standby.SeedCommand())
 	add("Run Weir", daemon.DemoCommand(), daemon.UpCommand(), daemon.GatewayCommand(), daemon.ProviderCommand())
 	add("Manage and migrate storage", volumes.Command(), volumes.SessionCommand(), groups.Command(), standby.DiskCommand(), standby.WaitCommand(),
 		points.CloneCommand(), points.PinCommand(), recovery.MigrateCommand())

@@ -145,6 +145,9 @@ var Methods = map[string]Method{
 	"Points/SetMinimumRetention": {nodes, nil, AtLeader},
 	"Points/SetDefaults":         {nodes, nil, AtLeader},
 
+	"Lending/FindInSeeds": {nodes, nil, Never},
+	"Lending/ReadSeed":    {nodes, nil, Never},
+
 	"Provider/Join":  {nodes, nil, AtLeader}, // a node that is not yet a member may call this and Lead
 	"Bulk/FetchPack": {nodes, nil, Never},
 	"Peer/Has":       {nodes, nil, Never},

@@ -30,7 +30,8 @@ type FindRequest struct {
 	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	Leaves        []byte                 `protobuf:"bytes,3,opt,name=leaves,proto3" json:"leaves,omitempty"`       // block hashes, 8 bytes each, little-endian; at most 65536
 	Point         uint64                 `protobuf:"varint,4,opt,name=point,proto3" json:"point,omitempty"`        // if not 0: look only in the group's own point with this number
-	Steps         []uint64               `protobuf:"varint,5,rep,packed,name=steps,proto3" json:"steps,omitempty"` // with point: the distance of each leaf's block from the previous one, or from block 0
+	Steps         []uint64               `protobuf:"varint,5,rep,packed,name=steps,proto3" json:"steps,omitempty"` // with point or volume: the distance of each leaf's block from the previous one, or from block 0
+	Volume        []byte                 `protobuf:"bytes,6,opt,name=volume,proto3" json:"volume,omitempty"`       // the volume of the blocks; if it is set and point is not, the node also looks in seeds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -100,6 +101,13 @@ func (x *FindRequest) GetSteps() []uint64 {
 	return nil
 }
 
+func (x *FindRequest) GetVolume() []byte {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
 type FindReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Lends     bool                   `protobuf:"varint,1,opt,name=lends,proto3" json:"lends,omitempty"`        // false: the node does not deduplicate for this group, and the caller should stop asking
@@ -107,6 +115,7 @@ type FindReply struct {
 	// Five numbers for each run of blocks that were found: the number of leaves before the run that were not found, the number of blocks in
 	// the run, and the run's location (volume, point, first block).
 	Runs          []uint64 `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`
+	Seeded        bool     `protobuf:"varint,4,opt,name=seeded,proto3" json:"seeded,omitempty"` // the cluster has seeds, so the caller should keep asking after queries without hits
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +169,13 @@ func (x *FindReply) GetRuns() []uint64 {
 		return x.Runs
 	}
 	return nil
+}
+
+func (x *FindReply) GetSeeded() bool {
+	if x != nil {
+		return x.Seeded
+	}
+	return false
 }
 
 type PutBorrowedRequest struct {
@@ -308,21 +324,247 @@ func (x *PutBorrowedReply) GetNodes() []string {
 	return nil
 }
 
+type FindInSeedsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // the name in the certificate of the gateway that asks
+	Query         *FindRequest           `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`     // absent: only report whether there are seeds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindInSeedsRequest) Reset() {
+	*x = FindInSeedsRequest{}
+	mi := &file_lending_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindInSeedsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindInSeedsRequest) ProtoMessage() {}
+
+func (x *FindInSeedsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lending_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindInSeedsRequest.ProtoReflect.Descriptor instead.
+func (*FindInSeedsRequest) Descriptor() ([]byte, []int) {
+	return file_lending_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FindInSeedsRequest) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *FindInSeedsRequest) GetQuery() *FindRequest {
+	if x != nil {
+		return x.Query
+	}
+	return nil
+}
+
+type FindInSeedsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seeded        bool                   `protobuf:"varint,1,opt,name=seeded,proto3" json:"seeded,omitempty"`    // the node has seeds
+	Seed          uint64                 `protobuf:"varint,2,opt,name=seed,proto3" json:"seed,omitempty"`        // the seed with the most hits
+	Hits          []uint32               `protobuf:"varint,3,rep,packed,name=hits,proto3" json:"hits,omitempty"` // the indexes of the leaves that it has at their blocks
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindInSeedsReply) Reset() {
+	*x = FindInSeedsReply{}
+	mi := &file_lending_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindInSeedsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindInSeedsReply) ProtoMessage() {}
+
+func (x *FindInSeedsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_lending_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindInSeedsReply.ProtoReflect.Descriptor instead.
+func (*FindInSeedsReply) Descriptor() ([]byte, []int) {
+	return file_lending_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FindInSeedsReply) GetSeeded() bool {
+	if x != nil {
+		return x.Seeded
+	}
+	return false
+}
+
+func (x *FindInSeedsReply) GetSeed() uint64 {
+	if x != nil {
+		return x.Seed
+	}
+	return 0
+}
+
+func (x *FindInSeedsReply) GetHits() []uint32 {
+	if x != nil {
+		return x.Hits
+	}
+	return nil
+}
+
+type ReadSeedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Seed          uint64                 `protobuf:"varint,2,opt,name=seed,proto3" json:"seed,omitempty"`
+	First         uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"` // block number
+	Count         uint32                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"` // at most 256
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSeedRequest) Reset() {
+	*x = ReadSeedRequest{}
+	mi := &file_lending_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSeedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSeedRequest) ProtoMessage() {}
+
+func (x *ReadSeedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lending_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSeedRequest.ProtoReflect.Descriptor instead.
+func (*ReadSeedRequest) Descriptor() ([]byte, []int) {
+	return file_lending_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ReadSeedRequest) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *ReadSeedRequest) GetSeed() uint64 {
+	if x != nil {
+		return x.Seed
+	}
+	return 0
+}
+
+func (x *ReadSeedRequest) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *ReadSeedRequest) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+type ReadSeedReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSeedReply) Reset() {
+	*x = ReadSeedReply{}
+	mi := &file_lending_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSeedReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSeedReply) ProtoMessage() {}
+
+func (x *ReadSeedReply) ProtoReflect() protoreflect.Message {
+	mi := &file_lending_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSeedReply.ProtoReflect.Descriptor instead.
+func (*ReadSeedReply) Descriptor() ([]byte, []int) {
+	return file_lending_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReadSeedReply) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 var File_lending_proto protoreflect.FileDescriptor
 
 const file_lending_proto_rawDesc = "" +
 	"\n" +
-	"\rlending.proto\x12\aweir.v1\"{\n" +
+	"\rlending.proto\x12\aweir.v1\"\x93\x01\n" +
 	"\vFindRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06leaves\x18\x03 \x01(\fR\x06leaves\x12\x14\n" +
 	"\x05point\x18\x04 \x01(\x04R\x05point\x12\x14\n" +
-	"\x05steps\x18\x05 \x03(\x04R\x05steps\"S\n" +
+	"\x05steps\x18\x05 \x03(\x04R\x05steps\x12\x16\n" +
+	"\x06volume\x18\x06 \x01(\fR\x06volume\"k\n" +
 	"\tFindReply\x12\x14\n" +
 	"\x05lends\x18\x01 \x01(\bR\x05lends\x12\x1c\n" +
 	"\tchallenge\x18\x02 \x01(\fR\tchallenge\x12\x12\n" +
-	"\x04runs\x18\x03 \x03(\x04R\x04runs\"\xc8\x01\n" +
+	"\x04runs\x18\x03 \x03(\x04R\x04runs\x12\x16\n" +
+	"\x06seeded\x18\x04 \x01(\bR\x06seeded\"\xc8\x01\n" +
 	"\x12PutBorrowedRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x0e\n" +
@@ -333,10 +575,26 @@ const file_lending_proto_rawDesc = "" +
 	"\bliterals\x18\a \x01(\fR\bliterals\x12\x14\n" +
 	"\x05parts\x18\b \x03(\x04R\x05parts\"(\n" +
 	"\x10PutBorrowedReply\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\tR\x05nodes2\x82\x01\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\"Z\n" +
+	"\x12FindInSeedsRequest\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12*\n" +
+	"\x05query\x18\x02 \x01(\v2\x14.weir.v1.FindRequestR\x05query\"R\n" +
+	"\x10FindInSeedsReply\x12\x16\n" +
+	"\x06seeded\x18\x01 \x01(\bR\x06seeded\x12\x12\n" +
+	"\x04seed\x18\x02 \x01(\x04R\x04seed\x12\x12\n" +
+	"\x04hits\x18\x03 \x03(\rR\x04hits\"k\n" +
+	"\x0fReadSeedRequest\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
+	"\x04seed\x18\x02 \x01(\x04R\x04seed\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\"#\n" +
+	"\rReadSeedReply\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x87\x02\n" +
 	"\aLending\x120\n" +
 	"\x04Find\x12\x14.weir.v1.FindRequest\x1a\x12.weir.v1.FindReply\x12E\n" +
-	"\vPutBorrowed\x12\x1b.weir.v1.PutBorrowedRequest\x1a\x19.weir.v1.PutBorrowedReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
+	"\vPutBorrowed\x12\x1b.weir.v1.PutBorrowedRequest\x1a\x19.weir.v1.PutBorrowedReply\x12E\n" +
+	"\vFindInSeeds\x12\x1b.weir.v1.FindInSeedsRequest\x1a\x19.weir.v1.FindInSeedsReply\x12<\n" +
+	"\bReadSeed\x12\x18.weir.v1.ReadSeedRequest\x1a\x16.weir.v1.ReadSeedReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
 var (
 	file_lending_proto_rawDescOnce sync.Once
@@ -350,23 +608,32 @@ func file_lending_proto_rawDescGZIP() []byte {
 	return file_lending_proto_rawDescData
 }
 
-var file_lending_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_lending_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_lending_proto_goTypes = []any{
 	(*FindRequest)(nil),        // 0: weir.v1.FindRequest
 	(*FindReply)(nil),          // 1: weir.v1.FindReply
 	(*PutBorrowedRequest)(nil), // 2: weir.v1.PutBorrowedRequest
 	(*PutBorrowedReply)(nil),   // 3: weir.v1.PutBorrowedReply
+	(*FindInSeedsRequest)(nil), // 4: weir.v1.FindInSeedsRequest
+	(*FindInSeedsReply)(nil),   // 5: weir.v1.FindInSeedsReply
+	(*ReadSeedRequest)(nil),    // 6: weir.v1.ReadSeedRequest
+	(*ReadSeedReply)(nil),      // 7: weir.v1.ReadSeedReply
 }
 var file_lending_proto_depIdxs = []int32{
-	0, // 0: weir.v1.Lending.Find:input_type -> weir.v1.FindRequest
-	2, // 1: weir.v1.Lending.PutBorrowed:input_type -> weir.v1.PutBorrowedRequest
-	1, // 2: weir.v1.Lending.Find:output_type -> weir.v1.FindReply
-	3, // 3: weir.v1.Lending.PutBorrowed:output_type -> weir.v1.PutBorrowedReply
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0, // 0: weir.v1.FindInSeedsRequest.query:type_name -> weir.v1.FindRequest
+	0, // 1: weir.v1.Lending.Find:input_type -> weir.v1.FindRequest
+	2, // 2: weir.v1.Lending.PutBorrowed:input_type -> weir.v1.PutBorrowedRequest
+	4, // 3: weir.v1.Lending.FindInSeeds:input_type -> weir.v1.FindInSeedsRequest
+	6, // 4: weir.v1.Lending.ReadSeed:input_type -> weir.v1.ReadSeedRequest
+	1, // 5: weir.v1.Lending.Find:output_type -> weir.v1.FindReply
+	3, // 6: weir.v1.Lending.PutBorrowed:output_type -> weir.v1.PutBorrowedReply
+	5, // 7: weir.v1.Lending.FindInSeeds:output_type -> weir.v1.FindInSeedsReply
+	7, // 8: weir.v1.Lending.ReadSeed:output_type -> weir.v1.ReadSeedReply
+	5, // [5:9] is the sub-list for method output_type
+	1, // [1:5] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_lending_proto_init() }
@@ -380,7 +647,7 @@ func file_lending_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lending_proto_rawDesc), len(file_lending_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Lending_Find_FullMethodName        = "/weir.v1.Lending/Find"
 	Lending_PutBorrowed_FullMethodName = "/weir.v1.Lending/PutBorrowed"
+	Lending_FindInSeeds_FullMethodName = "/weir.v1.Lending/FindInSeeds"
+	Lending_ReadSeed_FullMethodName    = "/weir.v1.Lending/ReadSeed"
 )
 
 // LendingClient is the client API for Lending service.
@@ -37,6 +39,10 @@ type LendingClient interface {
 	// PutBorrowed is like PutPack, but parts of the pack are references to content that the node already stores. It returns ErrMissing if
 	// some of that content is gone or differs from the caller's. The caller must then upload the whole pack.
 	PutBorrowed(ctx context.Context, in *PutBorrowedRequest, opts ...grpc.CallOption) (*PutBorrowedReply, error)
+	// FindInSeeds answers a gateway's query from the seeds of the called node. Only nodes may call it.
+	FindInSeeds(ctx context.Context, in *FindInSeedsRequest, opts ...grpc.CallOption) (*FindInSeedsReply, error)
+	// ReadSeed returns blocks of a seed of the called node. Only nodes may call it.
+	ReadSeed(ctx context.Context, in *ReadSeedRequest, opts ...grpc.CallOption) (*ReadSeedReply, error)
 }
 
 type lendingClient struct {
@@ -67,6 +73,26 @@ func (c *lendingClient) PutBorrowed(ctx context.Context, in *PutBorrowedRequest,
 	return out, nil
 }
 
+func (c *lendingClient) FindInSeeds(ctx context.Context, in *FindInSeedsRequest, opts ...grpc.CallOption) (*FindInSeedsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindInSeedsReply)
+	err := c.cc.Invoke(ctx, Lending_FindInSeeds_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *lendingClient) ReadSeed(ctx context.Context, in *ReadSeedRequest, opts ...grpc.CallOption) (*ReadSeedReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadSeedReply)
+	err := c.cc.Invoke(ctx, Lending_ReadSeed_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LendingServer is the server API for Lending service.
 // All implementations must embed UnimplementedLendingServer
 // for forward compatibility.
@@ -78,6 +104,10 @@ type LendingServer interface {
 	// PutBorrowed is like PutPack, but parts of the pack are references to content that the node already stores. It returns ErrMissing if
 	// some of that content is gone or differs from the caller's. The caller must then upload the whole pack.
 	PutBorrowed(context.Context, *PutBorrowedRequest) (*PutBorrowedReply, error)
+	// FindInSeeds answers a gateway's query from the seeds of the called node. Only nodes may call it.
+	FindInSeeds(context.Context, *FindInSeedsRequest) (*FindInSeedsReply, error)
+	// ReadSeed returns blocks of a seed of the called node. Only nodes may call it.
+	ReadSeed(context.Context, *ReadSeedRequest) (*ReadSeedReply, error)
 	mustEmbedUnimplementedLendingServer()
 }
 
@@ -93,6 +123,12 @@ func (UnimplementedLendingServer) Find(context.Context, *FindRequest) (*FindRepl
 }
 func (UnimplementedLendingServer) PutBorrowed(context.Context, *PutBorrowedRequest) (*PutBorrowedReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method PutBorrowed not implemented")
+}
+func (UnimplementedLendingServer) FindInSeeds(context.Context, *FindInSeedsRequest) (*FindInSeedsReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method FindInSeeds not implemented")
+}
+func (UnimplementedLendingServer) ReadSeed(context.Context, *ReadSeedRequest) (*ReadSeedReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method ReadSeed not implemented")
 }
 func (UnimplementedLendingServer) mustEmbedUnimplementedLendingServer() {}
 func (UnimplementedLendingServer) testEmbeddedByValue()                 {}
@@ -151,6 +187,42 @@ func _Lending_PutBorrowed_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Lending_FindInSeeds_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindInSeedsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LendingServer).FindInSeeds(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Lending_FindInSeeds_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LendingServer).FindInSeeds(ctx, req.(*FindInSeedsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Lending_ReadSeed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadSeedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LendingServer).ReadSeed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Lending_ReadSeed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LendingServer).ReadSeed(ctx, req.(*ReadSeedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Lending_ServiceDesc is the grpc.ServiceDesc for Lending service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -165,6 +237,14 @@ var Lending_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PutBorrowed",
 			Handler:    _Lending_PutBorrowed_Handler,
+		},
+		{
+			MethodName: "FindInSeeds",
+			Handler:    _Lending_FindInSeeds_Handler,
+		},
+		{
+			MethodName: "ReadSeed",
+			Handler:    _Lending_ReadSeed_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

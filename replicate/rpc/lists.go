@@ -35,6 +35,7 @@ var listLimits = map[string]int{
 	"HavePacksReply.missing": 1 << 20,
 	"HasReply.have":          1 << 20,
 	"FindReply.runs":         5 << 16,
+	"FindInSeedsReply.hits":  1 << 16,
 
 	// Parts of a record, whose size in bytes is limited.
 	"MachineRecord.former":    listedInRecord,

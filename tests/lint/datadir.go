@@ -36,7 +36,7 @@ var directWriters = map[string][]string{
 	"write the files that daemon.IsLocal names, or files outside the data directory": {
 		"admin/runfile", "appliance/doctor", "appliance/transfer/importer", "appliance/pair", "appliance/protect/vm", "appliance/transfer/vmrestore",
 		"appliance/internal/adminport/port.go", "appliance/internal/daemon", "appliance/internal/inspect/trace.go", "appliance/machine/qemunbd",
-		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go"},
+		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/transfer/seed"},
 	"write only at a provider node": {
 		"appliance/internal/node", "appliance/internal/ops/failbacks/recycle.go", "appliance/internal/ops/failbacks/changeddisks.go",
 		"appliance/internal/ops/failover", "appliance/internal/ops/plans"},

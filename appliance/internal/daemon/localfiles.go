@@ -11,6 +11,9 @@ const PairDir = "pair"
 // SavedBlocksDir is the subdirectory in which a failback saves blocks if the host has no directory for images.
 const SavedBlocksDir = "saved-blocks"
 
+// SeedsDir is the subdirectory that describes the disk images that were carried to this machine.
+const SeedsDir = "seeds"
+
 // localFiles are the patterns, as in path.Match, of the names in the data directory that belong to one machine.
 var localFiles = []string{
 	"lock",
@@ -21,7 +24,7 @@ var localFiles = []string{
 	"provider",   // remains if the directory was used by weir up
 	"lost+found", // if the data directory is the root of a file system
 
-	SavedBlocksDir, // they belong to the disks of this machine
+	SavedBlocksDir, SeedsDir, // they belong to the disks of this machine
 
 	"import-*", ".weir-doctor-*", // temporary files
 	"groups/*/accept-loss", "groups/*/start-empty", "access/start-empty", // created by the administrator for one start

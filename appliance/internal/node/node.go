@@ -18,6 +18,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/writeback"
+	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -27,6 +28,7 @@ type Node struct {
 	Raft *raftstore.Node // nil in role gateway
 
 	PlanMover raftstore.PlanMover // set before Start
+	Seeds     blockref.Seeds      // set before Start
 }
 
 // New returns a node that is not running until Start.
@@ -53,6 +55,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		DiskPlaces: places,
 		Encryption: encryption(s.proc.Config.Encryption),
 		Lending:    raftstore.DedupScope(s.proc.Config.Lending),
+		Seeds:      s.Seeds,
 		Bucket:     bucketOf(s.proc.Config.S3),
 		Bootstrap:  s.proc.Config.Bootstrap, ReplicationFactor: s.proc.Config.Replicas, KeepLast: s.proc.Config.KeepLast,
 		Clones: clones, PlanMover: s.PlanMover, Now: s.proc.Clock.Now, Logger: s.proc.Log.With("room", "provider"),

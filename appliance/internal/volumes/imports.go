@@ -121,19 +121,8 @@ func (s *Service) importVolume(ctx context.Context, g *group.Group, name string,
 
 // importError converts an importer error to an API error with advice.
 func importError(err error) error {
-	switch {
-	case errors.Is(err, importer.ErrTool):
-		return api.Unsupported(err)
-	case errors.Is(err, importer.ErrBusy):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down whatever uses it, or import a snapshot of it")
-	case errors.Is(err, importer.ErrExternalFiles):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrInvalid, err), "if you trust the image, add --with-backing to read those files too; or merge them into one image first, with qemu-img convert")
-	case errors.Is(err, importer.ErrUnresponsive):
-		return api.Advise(fmt.Errorf("%w: %w", api.ErrUnavailable, err), "restart the source's server, and run the command again")
-	case errors.Is(err, importer.ErrSource):
-		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
-	case errors.Is(err, target.ErrNoSpace):
+	if errors.Is(err, target.ErrNoSpace) && !errors.Is(err, importer.ErrSource) {
 		return api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "free space on the file system of the data directory, or adopt the image in place: weir volume create NAME --adopt PATH")
 	}
-	return apierr.FromVolume(err)
+	return apierr.FromImport(err)
 }

@@ -95,7 +95,7 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 	}
 	// A disk that is read in place, or that comes before its checksum, needs a pass of its own.
 	verify := func() error {
-		if !c.sums.pending() {
+		if o.Verified || !c.sums.pending() {
 			return nil
 		}
 		if err := drain(ctx, at.path, open); err != nil || !c.sums.pending() {
@@ -119,6 +119,9 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 			return o.openFormat(ctx, inside, format)
 		}
 	}
+	if o.InPlace {
+		return nil, fmt.Errorf("%w: %s cannot be read in place; unpack it first", ErrSource, at.path)
+	}
 	src, err := o.openPacked(ctx, at.path, found, open)
 	if err != nil {
 		return nil, err
@@ -131,6 +134,15 @@ func (o Options) openArchive(ctx context.Context, at section, found *diskimage.F
 		return nil, errors.Join(err, src.Close())
 	}
 	return src, nil
+}
+
+// IsPacked reports whether src is unpacked while it is read, which makes it unsuitable for random reads and for being opened often.
+func IsPacked(src Source) bool {
+	switch src.(type) {
+	case *packedSource, *spooledSource:
+		return true
+	}
+	return false
 }
 
 // drain reads an archive to its end, which verifies its checksums.

@@ -15,7 +15,7 @@ const (
 )
 
 // errWindow means that a compressed stream needs a larger window than was reserved.
-var errWindow = errors.New("decompressing it needs more memory than the gateway's setting memory leaves for imports")
+var errWindow = errors.New("decompressing it needs more memory than the setting memory leaves for imports")
 
 // Budget is the memory that concurrent imports share. It is safe for concurrent use.
 type Budget struct {

@@ -59,6 +59,9 @@ type Options struct {
 	Others  bool   // accept an image that refers to other files, such as a backing file, although its author controls those paths
 	Scratch string // directory for an unpacked image, on the new volume's file system; "": os.TempDir
 
+	InPlace  bool // refuse a disk that would have to be unpacked
+	Verified bool // skip the separate pass that verifies the checksums in an archive
+
 	window int64 // largest decompression window in bytes, which a Budget has reserved; 0: smallWindow
 }
 

@@ -1,6 +1,7 @@
 package dedup
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -16,6 +17,7 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/port"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/blockdiff"
 	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -36,6 +38,7 @@ type Packs interface {
 // content.
 type Service struct {
 	rpc.UnsafeLendingServer
+	*SeedService
 	raft      *consensus.Server
 	copies    Copies
 	packs     Packs
@@ -45,8 +48,8 @@ type Service struct {
 }
 
 // New returns a Service. encrypted says whether the node has a key ring.
-func New(raft *consensus.Server, copies Copies, packs Packs, scope Scope, encrypted bool) *Service {
-	return &Service{raft: raft, copies: copies, packs: packs, scope: scope, encrypted: encrypted, lenders: newLenders()}
+func New(raft *consensus.Server, copies Copies, packs Packs, seeds *SeedService, scope Scope, encrypted bool) *Service {
+	return &Service{SeedService: seeds, raft: raft, copies: copies, packs: packs, scope: scope, encrypted: encrypted, lenders: newLenders()}
 }
 
 // Scope says which groups may deduplicate against the content of which others.
@@ -163,9 +166,9 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	if err != nil {
 		return nil, err
 	}
-	b := r.GetLeaves()
-	if len(b)%8 != 0 || len(b)/8 > blockref.LeavesMax {
-		return nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*blockref.LeavesMax)
+	leaves, blocks, err := parseQuery(r)
+	if err != nil {
+		return nil, err
 	}
 	if _, err := s.packs.ReplicasFor(ctx, group, r.GetTerm()); err != nil {
 		return nil, err
@@ -178,34 +181,54 @@ func (s *Service) Find(ctx context.Context, r *rpc.FindRequest) (*rpc.FindReply,
 	if lender == nil {
 		return &rpc.FindReply{}, nil
 	}
-	leaves := make([]leaf.Leaf, len(b)/8)
-	for i := range leaves {
-		leaves[i] = leaf.Leaf(binary.LittleEndian.Uint64(b[8*i:]))
-	}
-	var places []pack.Location
-	if r.GetPoint() == 0 {
-		places, err = lender.Find(ctx, group, groups, leaves)
+	reply, places := &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm())}, make([]pack.Location, len(leaves))
+	if r.GetPoint() != 0 {
+		places, err = lender.FindAt(group, r.GetPoint(), blocks, leaves)
 	} else {
-		places, err = findInPoint(lender, group, r, leaves)
+		reply.Seeded = len(r.GetVolume()) > 0 && s.SeedService.find(ctx, r, blocks, places)
+		err = findRest(ctx, lender, group, groups, leaves, places)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &rpc.FindReply{Lends: true, Challenge: s.lenders.challenge(group, r.GetTerm()), Runs: blockref.AppendFound(nil, places)}, nil
+	reply.Runs = blockref.AppendFound(nil, places)
+	return reply, nil
 }
 
-func findInPoint(finder *replica.BlockFinder, group ident.GroupID, r *rpc.FindRequest, leaves []leaf.Leaf) ([]pack.Location, error) {
-	const blocksMax = 1 << 50
-	var blocks []uint64
+// findRest looks in the store for the leaves that have no place yet. It overwrites the other leaves.
+func findRest(ctx context.Context, finder *replica.BlockFinder, own ident.GroupID, groups []ident.GroupID, leaves []leaf.Leaf, places []pack.Location) error {
+	for i := range places {
+		if !places[i].IsZero() {
+			leaves[i] = 0
+		}
+	}
+	stored, err := finder.Find(ctx, own, groups, leaves)
+	for i := range stored {
+		places[i] = cmp.Or(places[i], stored[i])
+	}
+	return err
+}
+
+// parseQuery returns the leaves of a query, and their blocks if it names a point or a volume.
+func parseQuery(r *rpc.FindRequest) (leaves []leaf.Leaf, blocks []uint64, _ error) {
+	const blocksMax = 1 << 48
+	b := r.GetLeaves()
+	if len(b)%8 != 0 || len(b)/8 > blockref.LeavesMax {
+		return nil, nil, fmt.Errorf("%w: %d bytes of leaves, at most %d", rpc.ErrBadRequest, len(b), 8*blockref.LeavesMax)
+	}
+	leaves = blockdiff.Decode(b)
+	if r.GetPoint() == 0 && len(r.GetVolume()) == 0 {
+		return leaves, nil, nil
+	}
 	var at uint64
 	for _, step := range r.GetSteps() {
 		at = min(at+min(step, blocksMax), blocksMax)
 		blocks = append(blocks, at)
 	}
 	if len(blocks) != len(leaves) || at == blocksMax {
-		return nil, fmt.Errorf("%w: %d blocks up to %d for %d leaves", rpc.ErrBadRequest, len(blocks), at, len(leaves))
+		return nil, nil, fmt.Errorf("%w: %d blocks up to %d for %d leaves", rpc.ErrBadRequest, len(blocks), at, len(leaves))
 	}
-	return finder.FindAt(group, r.GetPoint(), blocks, leaves)
+	return leaves, blocks, nil
 }
 
 // PutBorrowed implements rpc.LendingServer. When the pack is acknowledged, it is complete, verified and on a quorum of
@@ -246,8 +269,12 @@ func (s *Service) assemble(ctx context.Context, group ident.GroupID, r *rpc.PutB
 	}
 	proof := blockref.Proof(s.raft.Cluster(), group, r.GetChallenge())
 	b, err := blockref.Join(int(r.GetSize()), r.GetLiterals(), r.GetParts(), proof, func(from pack.Location, b []byte) error {
-		if err := lender.Read(groups, from, b); err != nil {
-			return fmt.Errorf("%w: %w", rpc.ErrMissing, err)
+		if from.Volume < seedVolume {
+			if err := lender.Read(groups, from, b); err != nil {
+				return fmt.Errorf("%w: %w", rpc.ErrMissing, err)
+			}
+		} else if s.SeedService.read(ctx, from, b) != nil { // the cause names files of a node, and that node logs it
+			return fmt.Errorf("%w: seed %d cannot be read", rpc.ErrMissing, from.Number)
 		}
 		return nil
 	})

@@ -44,7 +44,7 @@ var usageWords = map[string]Candidates{
 	"NODE": nodeNames, "MACHINE": certificateNames, "JOIN-TOKEN": joinTokenNames, "USER": userNames, "TOKEN": tokenNames, "CONTEXT": contextNames,
 	"RULE": ruleNames, "SILENCE": silenceNames, "KIND": fixedWords("raw", "block", "nbd"), "SCHEDULE": fixedWords("unlimited", "default"),
 	"FILE": FileNames, "DIR": FileNames, "FILE|DIR": FileNames, "PATH": FileNames, "PLACE": FileNames, "SOURCE": FileNames, "TRACE": FileNames, "/dev/nbdN": FileNames,
-	"PLAN": planNames, "RUN": FreeText, "GATEWAY": FreeText,
+	"PLAN": planNames, "RUN": FreeText, "SEED": FreeText, "GATEWAY": FreeText,
 	"RECEIVER": FreeText, "NAME": FreeText, "SIZE": FreeText, "SUBJECT": FreeText, "OF": FreeText, "WEIGHT": FreeText,
 }
 
