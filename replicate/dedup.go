@@ -123,19 +123,31 @@ func (l *epochDedup) terms() (on DedupChallenge, open bool) {
 	return l.loan, !l.failed
 }
 
+func (l *epochDedup) mayHaveSeeds() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.seeds != seedsAbsent && l.expected == 0
+}
+
 // forVolume returns the codec.Stored for one volume.
-func (l *epochDedup) forVolume(c *codec.VolumeChange) codec.Stored { return volumeDedup{l, c} }
+func (l *epochDedup) forVolume(c *codec.VolumeChange) codec.Stored {
+	return volumeDedup{epochDedup: l, change: c}
+}
 
 // volumeDedup implements codec.Stored for one volume.
 type volumeDedup struct {
 	*epochDedup
-	change *codec.VolumeChange
+	change   *codec.VolumeChange
+	metadata bool // the kind of blocks that the current call of Stored considers
 }
 
 // Stored implements codec.Stored. It queries a sample of the blocks first, and then the neighbours of each hit. If a
 // query fails, the remaining blocks count as not stored.
-func (b volumeDedup) Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error) {
-	if b.probe {
+func (b volumeDedup) Stored(ctx context.Context, off, end int64, metadata bool) (map[int64]pack.Location, error) {
+	if b.metadata = metadata; metadata && !b.mayHaveSeeds() { // other volumes rarely have the same metadata
+		return nil, nil
+	}
+	if b.probe && !metadata {
 		if hit, err := b.probeHits(ctx, off, end); !hit {
 			return nil, cmp.Or(err, ctx.Err())
 		}
@@ -212,7 +224,13 @@ func (b volumeDedup) next(off, end int64) (blocks []int64, leaves []leaf.Leaf, e
 		}
 		stop := blockdiff.Blocks(min(x.Off+x.Len, end))
 		for at = max(at, x.Off/leaf.BlockSize); at < stop && len(blocks) < queryBlocks; {
-			n := int(min(stop-at, hashBlocks, int64(queryBlocks-len(blocks))))
+			kind, regionEnd := b.change.Map.RegionAt(at * leaf.BlockSize)
+			last := blockdiff.Blocks(min(regionEnd, stop*leaf.BlockSize))
+			if kind.IsMetadata() != b.metadata {
+				at = last
+				continue
+			}
+			n := int(min(last-at, hashBlocks, int64(queryBlocks-len(blocks))))
 			buf = slices.Grow(buf[:0], n*leaf.BlockSize)[:n*leaf.BlockSize]
 			if err := b.change.New.ReadAt(buf, at*leaf.BlockSize); err != nil {
 				return nil, nil, fmt.Errorf("content at %d+%d: %w", at*leaf.BlockSize, len(buf), err)

@@ -143,6 +143,6 @@ func TestBulkCountsScrambledData(t *testing.T) {
 // fixedStored is a Stored with fixed answers.
 type fixedStored map[int64]pack.Location
 
-func (s fixedStored) Stored(context.Context, int64, int64) (map[int64]pack.Location, error) {
+func (s fixedStored) Stored(context.Context, int64, int64, bool) (map[int64]pack.Location, error) {
 	return s, nil
 }

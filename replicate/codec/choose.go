@@ -99,7 +99,7 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 		joinRuns(j.blocks)
 	}
 	w.blocks = j.blocks
-	j.markDeduplicated(i, w)
+	j.markDeduplicated(i, pass, w)
 	j.markBulk(i, w)
 	from := 0
 	for from < len(w.blocks) {
@@ -229,7 +229,7 @@ func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, er
 		return to, nil
 	}
 	if first.deduplicated {
-		j.deduplicate(i, w, from, to)
+		j.deduplicate(i, pass, w, from, to)
 		return to, j.grown(int64((to - from) * blockSize))
 	}
 	a, b := j.bounds(i, w, from, to)

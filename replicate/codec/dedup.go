@@ -13,8 +13,8 @@ import (
 // it.
 type Stored interface {
 	// Stored returns the locations of the written 4 KiB blocks in [off, end) that the provider stores, keyed by block
-	// number. It is safe for concurrent use.
-	Stored(ctx context.Context, off, end int64) (map[int64]pack.Location, error)
+	// number. It considers either the blocks of file-system metadata or the others. It is safe for concurrent use.
+	Stored(ctx context.Context, off, end int64, metadata bool) (map[int64]pack.Location, error)
 }
 
 // dedupFrame is the maximum bytes of literals in a frame that has deduplicated blocks. The frame must still fit in a pack
@@ -23,10 +23,10 @@ const dedupFrame = 5 << 20
 
 // dedupState tracks the blocks of the open frame and pack that the provider already stores.
 type dedupState struct {
-	stored map[int]map[int64]pack.Location // for the piece, by index into changes and block number
-	frame  []dedupRun                      // of the open frame
-	bytes  int                             // total size of the runs in frame
-	pack   []pack.DedupRange               // of the open pack
+	stored [numPass]map[int]map[int64]pack.Location // for the piece, by pass, index into changes and block number
+	frame  []dedupRun                               // of the open frame
+	bytes  int                                      // total size of the runs in frame
+	pack   []pack.DedupRange                        // of the open pack
 }
 
 // dedupRun is a run of deduplicated blocks in the column of raw literals.
@@ -35,12 +35,14 @@ type dedupRun struct {
 	locations []pack.Location
 }
 
-// query queries which data blocks of a piece the provider already stores.
+// query queries which blocks of a piece the provider already stores.
 func (l *dedupState) query(ctx context.Context, changes []VolumeChange, stretches []stretch) (err error) {
-	l.stored = make(map[int]map[int64]pack.Location)
+	for pass := range l.stored {
+		l.stored[pass] = make(map[int]map[int64]pack.Location)
+	}
 	for _, s := range stretches {
-		if c := &changes[s.change]; c.Stored != nil && s.pass == passData {
-			if l.stored[s.change], err = c.Stored.Stored(ctx, s.off, s.end); err != nil {
+		if c := &changes[s.change]; c.Stored != nil {
+			if l.stored[s.pass][s.change], err = c.Stored.Stored(ctx, s.off, s.end, s.pass == passMeta); err != nil {
 				return fmt.Errorf("asking what the provider stores of volume %s: %w", c.Volume, err)
 			}
 		}
@@ -49,38 +51,39 @@ func (l *dedupState) query(ctx context.Context, changes []VolumeChange, stretche
 }
 
 // markDeduplicated marks the blocks of w that the provider stores and that would otherwise be sent whole.
-func (j *job) markDeduplicated(i int, w *window) {
-	stored := j.dedup.stored[i]
+func (j *job) markDeduplicated(i, pass int, w *window) {
+	stored := j.dedup.stored[pass][i]
 	for k := range w.blocks {
 		b := &w.blocks[k]
 		whole := w.off+int64((k+1)*blockSize) <= j.changes[i].Size
-		b.deduplicated = whole && !stored[w.off/blockSize+int64(k)].IsZero() && b.class == classify.LargeData && !b.unchanged
+		literal := b.class == classify.LargeData || b.class == classify.MetadataOnly && b.before == 0
+		b.deduplicated = whole && !stored[w.off/blockSize+int64(k)].IsZero() && literal && !b.unchanged
 	}
 }
 
 // deduplicate writes the blocks [from, to) of w as raw literals, and records where the provider stores them.
-func (j *job) deduplicate(i int, w *window, from, to int) {
-	c, f := &j.changes[i], &j.frame
+func (j *job) deduplicate(i, pass int, w *window, from, to int) {
+	c, f, class := &j.changes[i], &j.frame, j.blocks[from].class
 	a, b := from*blockSize, to*blockSize
-	j.beginChunk(c, passData, w, from, to)
+	j.beginChunk(c, pass, w, from, to)
 	j.matcher.end(w, a, b)
 	before, off := f.sizes(), w.off+int64(a)
 	f.cols.uvarint(colGaps, uint64(off-f.end))
 	run := dedupRun{at: len(f.cols[colRaw])}
 	for k := from; k < to; k++ {
-		run.locations = append(run.locations, j.dedup.stored[i][w.off/blockSize+int64(k)])
+		run.locations = append(run.locations, j.dedup.stored[pass][i][w.off/blockSize+int64(k)])
 	}
-	f.token(opNone, uint8(classify.LargeData), w.new[a:b], true, 0)
+	f.token(opNone, uint8(class), w.new[a:b], true, 0)
 	f.end = off + int64(b-a)
-	f.account(classify.LargeData, EncodedDedup, before)
-	f.shares[share{f.volume, classify.LargeData, EncodedDedup}][colRaw] -= b - a
+	f.account(class, EncodedDedup, before)
+	f.shares[share{f.volume, class, EncodedDedup}][colRaw] -= b - a
 	j.dedup.frame, j.dedup.bytes = append(j.dedup.frame, run), j.dedup.bytes+b-a
 	j.learn(c.Volume, off, w.new[a:b], 1)
 	s := &j.summary.Volumes[i]
-	s.Counts[classify.LargeData].Chunks++
-	n := &s.Encodings[classify.LargeData][EncodedDedup]
+	s.Counts[class].Chunks++
+	n := &s.Encodings[class][EncodedDedup]
 	n.Chunks, n.Bytes = n.Chunks+1, n.Bytes+uint64(b-a)
-	j.traits, j.answer = j.features(i, passData, w, from, to, a, b, false), 0
+	j.traits, j.answer = j.features(i, pass, w, from, to, a, b, false), 0
 	got := f.sizes()
 	for col := range got {
 		got[col] -= before[col]

@@ -18,13 +18,13 @@ import (
 // storedBlocks is a Stored by block number.
 type storedBlocks map[int64]pack.Location
 
-func (h storedBlocks) Stored(context.Context, int64, int64) (map[int64]pack.Location, error) {
+func (h storedBlocks) Stored(context.Context, int64, int64, bool) (map[int64]pack.Location, error) {
 	return h, nil
 }
 
 type storedFails struct{ err error }
 
-func (h storedFails) Stored(context.Context, int64, int64) (map[int64]pack.Location, error) {
+func (h storedFails) Stored(context.Context, int64, int64, bool) (map[int64]pack.Location, error) {
 	return nil, h.err
 }
 
@@ -118,6 +118,25 @@ func TestStoredCostsNothing(t *testing.T) {
 	}
 	if n := v.Encodings[classify.LargeData][EncodedDedup]; n.Bytes != 2<<20 {
 		t.Errorf("counted as stored: %+v", n)
+	}
+}
+
+func TestNewMetadataIsDeduplicated(t *testing.T) {
+	content, v := make([]byte, 50*blockSize), volumeID(1)
+	fill(rand.New(rand.NewPCG(1, 1)), content)
+	copy(content, mbrHead()[:blockSize])
+	size := int64(len(content))
+	m, err := classify.ReadMap(memView(content), size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum, packs := encodeAll(t, NewEncoder(Options{}), []VolumeChange{{Volume: v, Size: size, Extents: []Extent{{Len: size}},
+		New: memView(content), Map: m, Stored: storedBlocks{0: {Volume: 1}}}})
+	if n := sum.Volumes[0].Encodings[classify.MetadataOnly][EncodedDedup]; n.Bytes != blockSize {
+		t.Errorf("deduplicated metadata: %+v", n)
+	}
+	if got := apply(t, packs, map[ident.VolumeID][]byte{v: make([]byte, size)}, map[ident.VolumeID]int64{v: size}); !bytes.Equal(got[v], content) {
+		t.Error("the packs decode to other content")
 	}
 }
 

@@ -44,7 +44,7 @@ func (s *Set) Find(ctx context.Context, q blockref.SeedQuery) (uint64, []int) {
 		if !s.serves(d, q.Gateway) || ctx.Err() != nil {
 			continue
 		}
-		if hits := d.matches(q.Blocks, q.Leaves); len(hits) > 0 {
+		if hits := slices.DeleteFunc(d.matches(q.Blocks, q.Leaves), func(i int) bool { return q.Leaves[i] == 0 }); len(hits) > 0 {
 			s.noteHits(d, q.Volume.String(), len(hits))
 			found = append(found, match{d, hits})
 		}
@@ -75,9 +75,7 @@ func (s *Set) read(ctx context.Context, d *seed, p []byte, off int64) error {
 		var blocks []uint64
 		var leaves []leaf.Leaf
 		for at := 0; at+blockSize <= len(data); at += blockSize {
-			if l := leaf.Of(data[at:][:blockSize]); l != 0 {
-				blocks, leaves = append(blocks, uint64(off+int64(at))/blockSize), append(leaves, l)
-			}
+			blocks, leaves = append(blocks, uint64(off+int64(at))/blockSize), append(leaves, leaf.Of(data[at:][:blockSize]))
 		}
 		if len(d.matches(blocks, leaves)) != len(blocks) {
 			return fmt.Errorf("%s has changed or is damaged near offset %d; add it again", d.Source, off)

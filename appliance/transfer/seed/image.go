@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/weirstor/weir/appliance/transfer/importer"
 )
 
@@ -13,6 +15,7 @@ const (
 	retryAfter  = 10 * time.Second // an image that has failed is left alone for this long
 	readTimeout = time.Minute
 	closeWait   = time.Second
+	readsMax    = 8 // at the same time
 )
 
 var (
@@ -41,7 +44,7 @@ type handle struct {
 	opened  chan struct{} // source is set
 	done    chan struct{} // source is closed, or could not be opened
 	source  importer.Source
-	reading sync.RWMutex // keeps source open during reads
+	reading *semaphore.Weighted // each read holds one unit, which keeps source open
 }
 
 // acquire returns the open image, or waits for it until ctx ends.
@@ -68,7 +71,7 @@ func (m *image) begin() (*handle, error) {
 	case m.closed:
 		return nil, errClosed
 	case m.current == nil, isClosed(m.current.done) && time.Since(m.failedAt) >= retryAfter:
-		h := &handle{opened: make(chan struct{}), done: make(chan struct{})}
+		h := &handle{opened: make(chan struct{}), done: make(chan struct{}), reading: semaphore.NewWeighted(readsMax)}
 		h.ctx, h.end = context.WithCancelCause(context.Background())
 		m.current = h
 		go m.serve(h)
@@ -97,9 +100,8 @@ func (m *image) serve(h *handle) {
 	h.source = source
 	close(h.opened)
 	<-h.ctx.Done()
-	h.reading.Lock()
-	defer h.reading.Unlock()
-	_ = source.Close() // nothing was written
+	_ = h.reading.Acquire(context.Background(), readsMax) // cannot fail
+	_ = source.Close()                                    // nothing was written
 }
 
 // fail ends h with an error, unless it has already ended.
@@ -153,8 +155,10 @@ func (m *image) readAt(ctx context.Context, p []byte, off int64, check func([]by
 
 func (h *handle) readAt(p []byte, off int64) error {
 	const step = 1 << 20 // as in an import
-	h.reading.RLock()
-	defer h.reading.RUnlock()
+	if err := h.reading.Acquire(h.ctx, 1); err != nil {
+		return err
+	}
+	defer h.reading.Release(1)
 	end := min(int64(len(p)), h.source.Size()-off)
 	for at := int64(0); at < end && h.ctx.Err() == nil; at += step {
 		if err := h.source.ReadAt(p[at:min(end, at+step)], off+at); err != nil {

@@ -98,7 +98,7 @@ func (w *writer) each(do func(*os.File) error) error {
 	return errors.Join(do(w.leaves), do(w.unpacked))
 }
 
-// matches returns the indexes of the non-zero leaves that d has at their blocks. An unreadable part of its table matches nothing.
+// matches returns the indexes of the leaves that d has at their blocks. An unreadable part of its table counts as zeroes.
 func (d *seed) matches(blocks []uint64, leaves []leaf.Leaf) (hits []int) {
 	f, err := os.Open(d.path(leavesFile))
 	if err != nil {
@@ -112,7 +112,7 @@ func (d *seed) matches(blocks []uint64, leaves []leaf.Leaf) (hits []int) {
 			clear(page[n:])
 			loaded = number
 		}
-		if leaves[i] != 0 && uint64(leaves[i]) == binary.LittleEndian.Uint64(page[block%pageLeaves*leaf.EntryBytes:]) {
+		if uint64(leaves[i]) == binary.LittleEndian.Uint64(page[block%pageLeaves*leaf.EntryBytes:]) {
 			hits = append(hits, i)
 		}
 	}
