@@ -106,6 +106,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.points = points.NewCatalog(p, c, groups, s.pins, s.pointReader)
 	s.pointReader.VMs = s.vms.Source
 	s.restores = restoremachine.New(p, groups, s.pins, s.protections, s.vms, s.points)
+	s.restores.Seeds = s.seeds
 	s.scheduler = points.NewScheduler(s.points, groups)
 	s.policies = points.NewPolicies(p, c, groups)
 	s.inspector = inspect.New(p, c, groups, s.pins)
@@ -122,7 +123,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)
 	s.failbacks = failbacks.New(failbacks.Components{Proc: p, Cluster: c, Pins: s.pins, Gate: nodeGate, Plans: s.plans, Failovers: s.failovers, Clones: s.clones,
-		AnnounceMove: s.planMover.Announce, Groups: groups, Protections: s.protections, VMs: s.vms})
+		AnnounceMove: s.planMover.Announce, Groups: groups, Protections: s.protections, VMs: s.vms, Seeds: s.seeds})
 	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
 	s.machines.Failback = s.failbacks.OfMachine
 	s.clusterNode.PlanMover = struct {

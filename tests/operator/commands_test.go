@@ -128,6 +128,16 @@ func importVolume(at, group, name, file string, adopt bool) command {
 	return c
 }
 
+// addSeed adds a file with the content of an imported volume.
+func addSeed(at, file string) command {
+	return plain(at, "seed add "+file, func(ctx context.Context, w *world, d *client.Client) error {
+		if err := writeImage(w.path(file), slices.Repeat(content{1 << 40}, volumeBlocks)); err != nil {
+			return err
+		}
+		return errorOf(client.Follow(ctx, d, calls.AddSeed, api.SeedAdd{Source: w.path(file)}, nil))
+	})
+}
+
 func resizeVolume(at, name string, size int64) command {
 	return plain(at, fmt.Sprintf("volume resize %s %d", name, size), func(ctx context.Context, _ *world, d *client.Client) error {
 		return errorOf(d.ResizeVolume(ctx, name, size))

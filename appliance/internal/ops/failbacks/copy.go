@@ -237,7 +237,7 @@ func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointIn
 	}
 	ctx, stop := s.whileAlone(ctx, p)
 	defer stop()
-	result, err := vmrestore.Sync(ctx, r.limit(s.targetOf(p)), content, opt)
+	result, err := vmrestore.Sync(ctx, r.limit(s.targetOf(p)), s.Seeds.Offer(ctx, content), opt)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), s.checkSaved(ctx, p, content, r.Stamp), err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/seeds"
 	"github.com/weirstor/weir/appliance/internal/vms"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/recovery/failback"
@@ -46,6 +47,7 @@ type Components struct {
 	}
 
 	// At a gateway:
+	Seeds        *seeds.Service
 	AnnounceMove func(plan string) // planned moves share the poll for failbacks
 
 	Groups interface {

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/seeds"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -48,6 +49,8 @@ type PointNames interface {
 
 // Service implements admin.MachineRestorer.
 type Service struct {
+	Seeds *seeds.Service // set before Start
+
 	proc        *daemon.Process
 	groups      *group.Set
 	pins        *cluster.Pinner

@@ -58,7 +58,7 @@ func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Prog
 	}
 	newest, err := q.machine.newestPoint(ctx)
 	if err == nil {
-		q.known.Fetched, err = vmrestore.Prefetch(ctx, q.record.Target, q.machine.point, newest, vmrestore.Options{Salvage: q.Salvage, Progress: report})
+		q.known.Fetched, err = vmrestore.Prefetch(ctx, q.record.Target, s.Seeds.Offer(ctx, q.machine.point), newest, vmrestore.Options{Salvage: q.Salvage, Progress: report})
 	}
 	if err == nil {
 		err = q.machine.refresh(ctx)

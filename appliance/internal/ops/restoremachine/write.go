@@ -35,6 +35,7 @@ func (s *Service) write(ctx context.Context, m machine, r record, opt vmrestore.
 			m.point.Disks[i].Near = m.group.Content(d.Volume.GetName())
 		}
 	}
+	m.point = s.Seeds.Offer(ctx, m.point)
 	opt.Stamp, opt.Salvage, opt.Progress = r.Stamp, r.Salvage, report
 	result, err := m.sync(ctx, r, opt)
 	if err != nil {
