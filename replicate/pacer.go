@@ -141,7 +141,10 @@ func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
 	p.sent, p.waited = p.sent/2+float64(packBytes), p.waited/2+t[stages.Link].Seconds()
 	switch link, packaging := t[stages.Link], t[stages.Packaging]; {
 	case link < packaging/4 && p.sent >= hurryRate*p.waited:
-		p.pace = codec.PaceCPUBound
+		// Expensive content makes any link look fast, so a link that was the bottleneck first gets bulk packs with zstd.
+		if e.bulk || e.pace != codec.PaceLinkBound {
+			p.pace = codec.PaceCPUBound
+		}
 	case link > 2*packaging, link > packaging/2 && e.pace != codec.PaceCPUBound && e.pace != codec.PaceCatchUp:
 		p.pace = codec.PaceLinkBound
 	}

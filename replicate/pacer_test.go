@@ -59,3 +59,15 @@ func TestPacerNoticesASlowLink(t *testing.T) {
 		}
 	}
 }
+
+// If packaging falls behind a link that was the bottleneck, the searches are given up before the compression is.
+func TestPacerLowersTheEffortInSteps(t *testing.T) {
+	p := pacer{least: burstMin, pace: codec.PaceLinkBound}
+	for i, want := range []effort{{pace: codec.PaceLinkBound}, {pace: codec.PaceLinkBound, bulk: true}, {pace: codec.PaceCPUBound, bulk: true}} {
+		e := p.chooseFirstRound(burstMin, 0)
+		if e.pace != want.pace || e.bulk != want.bulk {
+			t.Errorf("epoch %d has the effort %+v, want %+v", i, e, want)
+		}
+		p.committed(e, burstMin, stages.Times{stages.Packaging: time.Second})
+	}
+}
