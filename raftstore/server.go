@@ -108,7 +108,7 @@ func (n *Node) serve(report *status.Reporter, objects *cloud.Collector) {
 		rpc.UnsafeWitnessServer
 		*commit.SessionService
 	}{nil, s.sessions})
-	rpc.RegisterBlocksServer(n.server, blocksync.Server{Points: s.reads})
+	rpc.RegisterBlocksServer(n.server, blocksync.Server{Points: s.reads, Frames: s.reads.StoredFrames})
 	rpc.RegisterLendingServer(n.server, s.lending)
 	rpc.RegisterSignaturesServer(n.server, points.SignatureService{Reads: s.reads})
 	rpc.RegisterBulkServer(n.server, s.packs)
