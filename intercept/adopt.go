@@ -143,6 +143,8 @@ func nextData(f vfs.File, at, size int64) (data, hole int64, err error) {
 
 // awaitImage seals the current epoch and waits until it has been destaged, so that the adopted image holds every write.
 func (c *catalog) awaitImage(b *base) error {
+	c.burst.waiters.Add(1)
+	defer c.burst.waiters.Add(-1)
 	ctx, cancel := context.WithTimeout(context.Background(), c.imageWait)
 	defer cancel()
 	end, err := c.sealer.seal(ctx, "")

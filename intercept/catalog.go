@@ -23,6 +23,7 @@ type catalog struct {
 	bases      *bases
 	firstSyncs *firstSyncs
 	sealer     *sealer
+	burst      *burstPacer
 	imageWait  time.Duration // how long to wait for an adopted image to receive all its writes
 	newVolume  func(*checkpoint.Volume, *base) *Volume
 

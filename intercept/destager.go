@@ -24,6 +24,7 @@ type destager struct {
 	catalog    *catalog
 	arrivals   *arrivals
 	throttle   *destageThrottle
+	burst      *burstPacer
 	writer     *baseWriter
 	logger     *slog.Logger
 	recordCost int64 // see Pool.recordCost
@@ -173,6 +174,7 @@ func (d *destager) destage(l *layer, kept ident.Seq) error {
 	d.writer.leavesOnly = d.writer.dir.mode() == HashesOnly && l.end <= d.ledger.committedEnd()
 	d.began = time.Now()
 	d.throttle.begin(d.logBytes(l), d.began)
+	d.burst.begin(d.logBytes(l), d.began)
 	defer func() { d.throttle.end(time.Now()) }()
 	d.writer.begin(l, kept != 0, l.end > d.ledger.committedEnd() && d.ledger.replicating.Load())
 	defer d.writer.end()
@@ -337,13 +339,15 @@ func (d *destager) hasSlack() bool {
 // progress records the completed fraction of the layer, and blocks while destaging should yield.
 func (d *destager) progress(share float64) {
 	d.throttle.advance(share)
-	for d.shouldYield() {
+	d.burst.advance(share, time.Now())
+	for d.shouldYield() || d.shouldYieldToFlushes() {
 		began := time.Now()
 		if !d.pause(paceTick) {
 			return
 		}
 		d.throttle.excludePause(time.Since(began))
 	}
+	d.burst.resume(time.Now())
 }
 
 // spaceStatus records whether destaging is blocked by a full disk.

@@ -36,6 +36,7 @@ type Group struct {
 	arrivals            *arrivals
 	destageThrottle     *destageThrottle
 	floodThrottle       *floodThrottle
+	burstPacer          burstPacer
 	activity            *activity
 	disk                *fair.User
 	meter               *rateMeter
@@ -119,7 +120,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.sealer = &sealer{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, logger: logger, now: opt.Now,
 		interval: opt.EpochInterval, activity: g.activity, sampleMeter: g.sampleMeter, kick: make(chan struct{}, 1), done: g.done}
 	g.catalog = &catalog{dir: g.dir, log: g.log, ledger: g.ledger, stacks: g.stacks, bases: g.bases, firstSyncs: g.firstSyncs,
-		sealer: g.sealer, imageWait: opt.SpaceWait, newVolume: g.newVolume}
+		sealer: g.sealer, burst: &g.burstPacer, imageWait: opt.SpaceWait, newVolume: g.newVolume}
 	g.commitWaits = &commitWaits{log: g.log, ledger: g.ledger, stacks: g.stacks, sealer: g.sealer, logger: logger,
 		now: opt.Now, onDegraded: opt.OnDegraded}
 	g.outbox = &outbox{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
@@ -130,7 +131,7 @@ func (g *Group) assemble(store *checkpoint.Store, state checkpoint.State) {
 	g.destageThrottle = &destageThrottle{used: g.log.Used}
 	g.destager = &destager{log: g.log, ledger: g.ledger, stacks: g.stacks, merger: g.merger, bases: g.bases, shadows: g.shadows,
 		catalog: g.catalog, arrivals: g.arrivals, throttle: g.destageThrottle, batchTime: min(batchEpochs*opt.EpochInterval, batchTimeMax),
-		logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
+		burst: &g.burstPacer, logger: logger, recordCost: opt.Pool.recordCost, retry: opt.retry, foreground: opt.foreground, done: g.done}
 	g.destager.writer = &baseWriter{dir: g.dir, log: g.log, bases: g.bases, shadows: g.shadows, content: g.content,
 		disk: g.disk, logger: logger, progress: g.destager.progress, hasSlack: g.destager.hasSlack,
 		redoFiles: redoFiles{dir: g.dir}, pacer: writebackPacer{log: g.log, disk: g.disk}}

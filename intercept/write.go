@@ -260,7 +260,7 @@ func (v *Volume) awaitAck(seq ident.Seq, n int64, fua bool, hungUp func() bool) 
 		err = g.durable(&v.flood, seq, hungUp)
 	case !v.cached.Load():
 		if n < fair.LargeBytes {
-			g.disk.Flushes()
+			g.noteFlush()
 		}
 		err = g.floodThrottle.sync(&v.flood, seq)
 	case g.log.NeedsSync():
@@ -287,7 +287,7 @@ const largeWriteBytes = 64 << 10
 // durable waits until all records up to seq are on stable storage and, in sync mode, committed. own belongs to the volume
 // that waits, and is nil for the whole group.
 func (g *Group) durable(own *flood, seq ident.Seq, hungUp func() bool) error {
-	g.disk.Flushes()
+	g.noteFlush()
 	if err := g.floodThrottle.sync(own, seq); err != nil {
 		return err
 	}

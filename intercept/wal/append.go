@@ -112,6 +112,7 @@ func (l *Log) numberLocked(b *Batch, start int64) {
 	}
 	l.mu.off = start
 	b.End = b.seg.pos(start)
+	b.zeroTo = l.zeroToLocked(b)
 	b.ticket = l.mu.next
 	l.mu.next++
 	l.mu.flight[b.ticket%maxInFlight] = inFlightBatch{last: b.Last(), bytes: b.need, wake: b.wake}
@@ -123,7 +124,7 @@ func (l *Log) Write(b *Batch) error {
 	if b.closing != nil {
 		b.prefix = appendPrefix(b.prefix[:0], &b.endRec, b.closing.seed)
 		b.bufs = append(b.bufs[:0], b.prefix)
-		err := b.writeBufs(b.closing, b.endOff)
+		err := b.writeBufs(b.closing, b.endOff, 0)
 		b.closing = nil
 		if err != nil {
 			return l.latch.fail(err)
@@ -144,7 +145,7 @@ func (l *Log) Write(b *Batch) error {
 			b.bufs = append(b.bufs, p, zeroes[:align(int64(len(p)), recordAlign)-int64(len(p))])
 		}
 	}
-	if err := b.writeBufs(b.seg, b.off); err != nil {
+	if err := b.writeBufs(b.seg, b.off, b.zeroTo); err != nil {
 		return l.latch.fail(err)
 	}
 	return nil

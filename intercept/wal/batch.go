@@ -31,6 +31,7 @@ type Batch struct {
 
 	seg     *segment
 	off     int64 // offset in seg
+	zeroTo  int64 // see Log.zeroToLocked
 	ticket  uint64
 	need    int64    // bytes of log space that the records need
 	own     Turn     // used when Turn is nil
@@ -64,8 +65,8 @@ func BatchBytesMax(segmentBytes int64) int64 {
 // reserveBytes returns the space in the last segment of a full log that is reserved for control records.
 func reserveBytes(segmentBytes int64) int64 { return min(1<<20, align(segmentBytes/8, PageBytes)) }
 
-// writeBufs writes b.bufs to s at off, padded with zeroes to the next page boundary.
-func (b *Batch) writeBufs(s *segment, off int64) error {
+// writeBufs writes b.bufs to s at off, padded with zeroes to the next page boundary. For zeroTo, see unwrittenTail.claim.
+func (b *Batch) writeBufs(s *segment, off, zeroTo int64) error {
 	var n int64
 	for _, p := range b.bufs {
 		n += int64(len(p))
@@ -73,7 +74,9 @@ func (b *Batch) writeBufs(s *segment, off int64) error {
 	if pad := align(off+n, PageBytes) - (off + n); pad > 0 {
 		b.bufs = append(b.bufs, zeroes[:pad])
 	}
-	err := s.file.WritevAt(b.bufs, off)
-	clear(b.bufs)
-	return err
+	defer clear(b.bufs)
+	if err := s.unwritten.claim(s.file, align(off+n, PageBytes), zeroTo); err != nil {
+		return err
+	}
+	return s.file.WritevAt(b.bufs, off)
 }

@@ -19,6 +19,8 @@ type logFile struct {
 	punched int64 // length of the hole punched after the header, in bytes
 	whole   bool  // the whole file is known to be allocated
 	cold    bool  // the file is free and was dropped from the page cache
+
+	unwritten *unwrittenTail // nil if the file is short, was filled with zeroes, or was found by a recovery
 }
 
 // diskUsage returns the disk space that the file occupies, in bytes.
@@ -82,7 +84,8 @@ func (m fileMaker) create(f *logFile) (err error) {
 	if err := f.file.Allocate(0, f.room); err != nil {
 		return err
 	}
-	for off := int64(0); off < f.room && !m.hurried(); off += int64(len(zeroes)) {
+	var off int64
+	for ; off < f.room && !m.hurried(); off += int64(len(zeroes)) {
 		if _, err := f.file.WriteAt(zeroes[:min(int64(len(zeroes)), f.room-off)], off); err != nil {
 			return err
 		}
@@ -91,6 +94,9 @@ func (m fileMaker) create(f *logFile) (err error) {
 				return err
 			}
 		}
+	}
+	if off < f.room && f.room > m.opt.ShortBytes {
+		f.unwritten = &unwrittenTail{from: off}
 	}
 	return m.opt.FS.SyncDir(m.opt.Dir)
 }
