@@ -47,7 +47,7 @@ func measureCells(ctx context.Context, o options) (table string, err error) {
 	defer func() { err = errors.Join(err, stopServers(servers)) }()
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d -writes %s cells`, %s\n\n", o.seconds, o.rounds, o.writes, machine())
-	peers := []string{"nbdkit file", "qemu-nbd"}
+	peers := names(servers[:len(servers)-1])
 	head := append([]string{"requests/s"}, names(servers)...)
 	for _, p := range peers {
 		head = append(head, "weir ÷ "+p)

@@ -29,10 +29,7 @@ func ours(name string, d *harness.Daemon, replication bool) nbdProcess {
 // peer starts the named third-party server on a new file in dir. "nbdkit null" does not use the file.
 func peer(ctx context.Context, o options, dir, name string) (nbdProcess, error) {
 	file := filepath.Join(dir, strings.ReplaceAll(name, " ", "-")+".raw")
-	if err := os.WriteFile(file, nil, 0o644); err != nil {
-		return nbdProcess{}, err
-	}
-	if err := os.Truncate(file, o.export); err != nil {
+	if err := createSparse(file, o.export); err != nil {
 		return nbdProcess{}, err
 	}
 	addr, port, err := freePort()

@@ -26,17 +26,21 @@ const (
 
 // pgbenchRun holds the transactions per second of one round, and the samples of Weir's status.
 type pgbenchRun struct {
-	ours, theirs float64
-	samples      []sample
+	ours, nbdkit, mirror float64
+	samples              []sample
 }
 
-// measurePgbench runs PostgreSQL on a file system on nbdkit, and then on a volume of Weir with a standby disk. pgbench runs as fast as
-// it can for -seconds. The job needs root.
+// measurePgbench runs PostgreSQL on a file system on nbdkit, on QEMU with a mirror, and on a volume of Weir with a standby disk.
+// pgbench runs as fast as it can for -seconds. The job needs root.
 func measurePgbench(ctx context.Context, o options) (string, error) {
 	o.export = int64(o.scale)*pgScaleBytes + pgLogBytes
 	var runs []pgbenchRun
 	for range o.rounds {
-		theirs, err := pgbenchOnPeer(ctx, o)
+		plain, err := pgbenchOnPeer(ctx, o, startNbdkit)
+		if err != nil {
+			return "", err
+		}
+		mirrored, err := pgbenchOnPeer(ctx, o, startMirror)
 		if err != nil {
 			return "", err
 		}
@@ -44,7 +48,7 @@ func measurePgbench(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		runs = append(runs, pgbenchRun{meanRate(ours[:min(len(ours), len(theirs))]), meanRate(theirs), samples})
+		runs = append(runs, pgbenchRun{meanRate(ours[:min(len(ours), len(plain))]), meanRate(plain), meanRate(mirrored), samples})
 		fmt.Print(lagTable(samples))
 	}
 	var b strings.Builder
@@ -55,7 +59,8 @@ func measurePgbench(ctx context.Context, o options) (string, error) {
 		row(&b, []string{name, spread(format, each(runs, figure))})
 	}
 	line(fmt.Sprintf("transactions a second, %d clients", pgClients), "%.0f", func(r pgbenchRun) float64 { return r.ours })
-	line("÷ "+peerFor(o.writes), "%.2f", func(r pgbenchRun) float64 { return r.ours / r.theirs })
+	line("÷ "+peerFor(o.writes), "%.2f", func(r pgbenchRun) float64 { return r.ours / r.nbdkit })
+	line("÷ "+mirrorName, "%.2f", func(r pgbenchRun) float64 { return r.ours / r.mirror })
 	line("highest lag at the provider, s", "%.1f", func(r pgbenchRun) float64 {
 		return slices.Max(each(r.samples, func(s sample) float64 { return s.group.LagSeconds }))
 	})
@@ -91,19 +96,33 @@ func pgbenchOnWeir(ctx context.Context, o options) (tps []float64, list []sample
 	return tps, list, err
 }
 
-// pgbenchOnPeer returns the transactions per second on nbdkit.
-func pgbenchOnPeer(ctx context.Context, o options) (tps []float64, err error) {
+// startNbdkit starts nbdkit on an empty file in dir. A host's writes are as durable as in Weir's mode o.writes.
+func startNbdkit(ctx context.Context, o options, dir string) (*server, error) {
+	p, err := peer(ctx, o, dir, peerFor(o.writes))
+	if err != nil {
+		return nil, err
+	}
+	return &server{name: p.name, uri: p.uri, stop: p.stop}, nil
+}
+
+// pgbenchOnPeer returns the transactions of each second on the server that start returns.
+func pgbenchOnPeer(ctx context.Context, o options, start func(context.Context, options, string) (*server, error)) (tps []float64, err error) {
 	dir, err := os.MkdirTemp("", "weir-bench-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	p, err := peer(ctx, o, dir, peerFor(o.writes))
+	p, err := start(ctx, o, dir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, p.stop()) }()
 	err = withPostgres(ctx, o, p.uri, func(db postgres) (err error) {
+		if p.settle != nil {
+			if err := p.settle(ctx); err != nil {
+				return err
+			}
+		}
 		tps, err = db.bench(ctx, min(o.seconds, pgComparedMax))
 		return err
 	})

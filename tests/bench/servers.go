@@ -43,10 +43,7 @@ func startServers(ctx context.Context, o options, dir string) (all []*server, er
 	}()
 	file, raw := filepath.Join(dir, "nbdkit.raw"), filepath.Join(dir, "qemu.raw")
 	for _, f := range []string{file, raw} {
-		if err := os.WriteFile(f, nil, 0o644); err != nil {
-			return all, err
-		}
-		if err := os.Truncate(f, exportBytes); err != nil {
+		if err := createSparse(f, exportBytes); err != nil {
 			return all, err
 		}
 	}
@@ -69,6 +66,11 @@ func startServers(ctx context.Context, o options, dir string) (all []*server, er
 		}
 		all = append(all, started)
 	}
+	mirror, err := startMirror(ctx, o, dir)
+	if err != nil {
+		return all, err
+	}
+	all = append(all, mirror)
 	ours, err := startWeir(ctx, o, dir)
 	if err != nil {
 		return all, err

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/appliance/machine/virt/qmp"
+	"github.com/weirstor/weir/tests/harness"
+)
+
+const (
+	mirrorName = "QEMU mirror"
+
+	// mirrorPoll is longer than the 100 ms for which an idle mirror job sleeps without updating its progress.
+	mirrorPoll = 200 * time.Millisecond
+)
+
+// qemuMirror is a peer that replicates: qemu-storage-daemon exports a file, and mirrors it to nbdkit in the background.
+type qemuMirror struct {
+	source, replica string // paths of the files
+	processes       []*process
+	monitor         *qmp.Conn
+}
+
+// startMirror starts a qemuMirror with empty files in dir. A host's writes are as durable as in Weir's mode o.writes. Stopping the
+// server fails if the replica differs from the source.
+func startMirror(ctx context.Context, o options, dir string) (*server, error) {
+	m := &qemuMirror{source: filepath.Join(dir, "mirror-source.raw"), replica: filepath.Join(dir, "mirror-replica.raw")}
+	uri, err := m.start(ctx, o, filepath.Join(dir, "mirror.qmp"))
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("start %s: %w", mirrorName, err), stopAll(m.processes))
+	}
+	return &server{name: mirrorName, uri: uri, settle: m.settle, stop: func() error {
+		defer m.monitor.Close()
+		return errors.Join(m.compare(ctx), stopAll(m.processes))
+	}}, nil
+}
+
+func (m *qemuMirror) start(ctx context.Context, o options, socket string) (uri string, err error) {
+	if err := errors.Join(createSparse(m.source, o.export), createSparse(m.replica, o.export)); err != nil {
+		return "", err
+	}
+	replicaPort, err := m.serve(ctx, func(port string) []string { return nbdkit(port, "file", m.replica) })
+	if err != nil {
+		return "", err
+	}
+	port, err := m.serve(ctx, func(port string) []string {
+		return []string{"qemu-storage-daemon",
+			"--chardev", "socket,id=qmp,server=on,wait=off,path=" + socket, "--monitor", "chardev=qmp",
+			"--blockdev", "driver=file,node-name=source,discard=unmap,filename=" + m.source,
+			"--blockdev", "driver=nbd,node-name=replica,discard=unmap,server.type=inet,server.host=127.0.0.1,server.port=" + replicaPort,
+			"--nbd-server", "addr.type=inet,addr.host=127.0.0.1,addr.port=" + port,
+			"--export", fmt.Sprint("type=nbd,id=v,name=v,node-name=source,writable=on,writethrough=", o.writes == "stable")}
+	})
+	if err != nil {
+		return "", err
+	}
+	if m.monitor, err = qmp.Dial(ctx, socket); err != nil {
+		return "", err
+	}
+	// Both files are empty, so only new writes need copying. With the default granularity, QEMU would copy 64 KiB for each small write.
+	err = m.monitor.Run(ctx, "blockdev-mirror", qmp.Args{"job-id": "mirror", "device": "source", "target": "replica",
+		"sync": "none", "copy-mode": "background", "granularity": 4096}, nil)
+	if err != nil {
+		m.monitor.Close()
+		return "", err
+	}
+	return "nbd://" + net.JoinHostPort("127.0.0.1", port) + "/v", nil
+}
+
+// serve starts a process that listens on a free port, and returns the port.
+func (m *qemuMirror) serve(ctx context.Context, argv func(port string) []string) (string, error) {
+	addr, port, err := freePort()
+	if err != nil {
+		return "", err
+	}
+	p, err := startProcess(ctx, mirrorName, addr, argv(port)...)
+	if err != nil {
+		return "", err
+	}
+	m.processes = append(m.processes, p)
+	return port, nil
+}
+
+// settle waits until the mirror has caught up. It then syncs the replica, which QEMU does not do, so that its dirty pages do not slow
+// down the next run.
+func (m *qemuMirror) settle(ctx context.Context) error {
+	for {
+		if err := sleep(ctx, mirrorPoll); err != nil {
+			return err
+		}
+		var jobs []struct {
+			Ready       bool
+			Offset, Len int64
+		}
+		if err := m.monitor.Run(ctx, "query-block-jobs", nil, &jobs); err != nil {
+			return err
+		}
+		if len(jobs) != 1 {
+			return errors.New("QEMU's mirror job has failed")
+		}
+		if jobs[0].Ready && jobs[0].Offset == jobs[0].Len {
+			_, err := harness.Run(ctx, "sync", m.replica)
+			return err
+		}
+	}
+}
+
+// compare returns an error unless the replica equals the source once the mirror has caught up.
+func (m *qemuMirror) compare(ctx context.Context) error {
+	if err := m.settle(ctx); err != nil {
+		return err
+	}
+	_, err := harness.Run(ctx, "qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", m.source, m.replica)
+	return err
+}
+
+// createSparse creates a file that consists of a hole of size bytes.
+func createSparse(path string, size int64) error {
+	if err := os.WriteFile(path, nil, 0o644); err != nil {
+		return err
+	}
+	return os.Truncate(path, size)
+}
