@@ -227,6 +227,7 @@ func TestWithoutCopyDetectsEncryption(t *testing.T) {
 //weir:race-full-only
 func TestWithoutCopyRandom(t *testing.T) {
 	r := newVMRig(t)
+	r.sign(new(signingStore))
 	steps, rollBack := 150, r.store.state()
 	if testing.Short() {
 		steps = 25

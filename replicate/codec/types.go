@@ -36,7 +36,7 @@ type VolumeChange struct {
 	Whole bool
 
 	// Staging, if not nil, makes the packs write the staging volume, and the state hashes are then that volume's. It must be set for all
-	// volumes of an epoch or for none.
+	// volumes of an epoch or for none, and their Old must be a Partial.
 	Staging Staging
 
 	Sensitivity *Sensitivity // nil: use Options.Sensitivity
