@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
@@ -73,14 +72,7 @@ func (s *Shipper) writtenInRound(head ident.Point, v *intercept.EpochVolume) *ro
 	if !ok {
 		return nil
 	}
-	written := roaring64.New()
-	for page, words := range held {
-		for i, word := range words {
-			for ; word != 0; word &= word - 1 {
-				written.Add(uint64(page*setPageBlocks) + uint64(64*i+bits.TrailingZeros64(word)))
-			}
-		}
-	}
+	written := held.Clone()
 	for _, block := range blocksOf(v.Extents, v.Size, false) {
 		written.Add(uint64(block))
 	}

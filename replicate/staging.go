@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -69,7 +71,7 @@ func (s *Shipper) packStaged(ctx context.Context, term uint64, ledger intercept.
 func (s *Shipper) stagedOld(ctx context.Context, v *intercept.EpochVolume) *partialOld {
 	real := s.headView(ctx, v.ID)
 	old := newPartialOld(real, nil, v.New)
-	old.staging = &stagingVolume{view: s.headView(ctx, v.ID.Staging()), held: blockSet{}, changed: blockSet{}}
+	old.staging = &stagingVolume{view: s.headView(ctx, v.ID.Staging()), held: roaring64.New()}
 	if v.Compare {
 		s.narrow(ctx, v, real)
 	} else if held, ok := s.lastPart.heldAt(real.point, s.headVolumes, v.ID); ok {

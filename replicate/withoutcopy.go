@@ -145,7 +145,7 @@ func (s *Shipper) fetchLeaves(o *partialOld, v *intercept.EpochVolume) error {
 				continue
 			}
 			if o.leaves[blocks[i]] = l; from != o.remote {
-				o.staging.held.add(blocks[i])
+				o.staging.held.Add(uint64(blocks[i]))
 			}
 		}
 	}
