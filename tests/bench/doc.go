@@ -9,7 +9,8 @@
 // The servers take turns within each cell (one fio job) and round, so that all see the same noise. The result is the
 // median of the ratios within each round.
 //
-//	cells       fio's NBD engine against nbdkit file, qemu-nbd, and Weir with replication and a standby disk
+//	cells       fio's NBD engine against nbdkit file, qemu-nbd, QEMU with a mirror, and Weir with replication and a standby disk
+//	burst       synced 4 KiB writes directly after a burst of large cached writes, against nbdkit file
 //	writes      writes of fresh data with replication against nbdkit file, both synced and both cached
 //	neighbours  flushed 4 KiB writes beside a flood of 1 MiB writes: in its group, in another one, and with nbdkit file
 //	paused      the cells with replication off, and each server's CPU time per request
@@ -20,7 +21,7 @@
 //	scattered   changes all over a full volume until the standby disk shows them, with and without the page cache
 //	scattered-load  the same changes without a pause: processor time against nbdkit file, rate against plain writes
 //	point-read  reads of a recent snapshot and of its clone, against nbdkit file on the standby disk
-//	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file: transactions per second, and the lag over time
+//	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file and QEMU with a mirror: transactions per second, and the lag over time
 //	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd
 //	iscsi-alone the iSCSI target alone, against tgtd
 //	start       how long a group takes to open with a full log and a cold cache, and the disk's own throughput

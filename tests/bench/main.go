@@ -61,7 +61,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
+		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -71,6 +71,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 		switch job {
 		case "cells":
 			table, err = measureCells(ctx, o)
+		case "burst":
+			table, err = measureBurst(ctx, o)
 		case "sustained":
 			table, err = measureSustained(ctx, o)
 		case "scattered":
