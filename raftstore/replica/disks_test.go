@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // rawDisk gives the node a raw standby disk for the source's first volume.
@@ -62,4 +63,32 @@ func TestDiskFollows(t *testing.T) {
 	n.Advance(p.entry)
 	n.wait(p, true)
 	n.shows(spec, p)
+}
+
+// Each part of a first copy is written once, as it arrives, although the earlier partial points are not retained.
+//
+//weir:race
+func TestDiskFollowsTheFirstCopy(t *testing.T) {
+	const part, parts = 64 << 10, 4
+	src := newSource(t, 3)
+	v := src.addVolume(parts * part)
+	n := newNode(t, nil, src, nil)
+	spec := n.rawDisk(src, filepath.Join(t.TempDir(), "disk.raw"), "")
+	for i := range int64(parts) {
+		v.partial = i < parts-1
+		v.write(i*part, src.words(part))
+		p := src.seal()
+		n.Advance(p.entry)
+		n.keep(src, p)
+		n.wait(p, true)
+		testenv.Until(t, "exactly the parts so far are written", func() bool {
+			disks := n.Disks()
+			return len(disks) == 1 && disks[0].AppliedBytes == (i+1)*part
+		})
+		if s := n.Disks()[0]; !v.partial {
+			n.shows(spec, p)
+		} else if s.State != disk.Fresh || !s.Point.IsZero() {
+			t.Fatalf("a partial point is presented: %+v", s)
+		}
+	}
 }

@@ -45,6 +45,7 @@ type sourceVolume struct {
 	content []byte
 	old     []byte
 	created bool
+	partial bool // its first copy is not complete
 	changed []codec.Extent
 }
 
@@ -195,7 +196,7 @@ func (s *source) seal() *sourcePoint {
 		if want := stateOf(v.id, v.content); state != want {
 			s.tb.Fatalf("encoder says state %v of volume %s at point %d, its content has %v", state, v.id, s.number, want)
 		}
-		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.id, Name: fmt.Sprint("v", i), Size: int64(len(v.content)),
+		c.Volumes = append(c.Volumes, chain.VolumeState{Volume: v.id, Name: fmt.Sprint("v", i), Size: int64(len(v.content)), Partial: v.partial,
 			BlockSize: 512, State: state})
 		s.states[v.id] = state
 		p.content[v.id] = bytes.Clone(v.content)
