@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"encoding/binary"
 	"sync/atomic"
 	"testing"
 
@@ -56,7 +57,13 @@ func TestCommandsFollowContent(t *testing.T) {
 	defer stop(t, s)
 	n := &counted{ClientConnInterface: s.cluster.Conn}
 	client := cluster.New(s.proc) // the system's own client cannot be changed, because its goroutines use it
-	client.Conn, client.Calls, client.LocalNode = s.cluster.Conn, rpc.NewProviderClient(n), s.cluster.LocalNode
+	var traffic rpc.Traffic       // of the comparisons, which do not use Calls
+	conn, hangUp, err := s.cluster.Dial(&traffic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hangUp()
+	client.Conn, client.Calls, client.LocalNode = conn, rpc.NewProviderClient(n), s.cluster.LocalNode
 	verifier, inspector := verify.New(client, s.groups, s.alerting), inspect.New(s.proc, client, countedGroups{s.groups, client.Calls}, s.pins)
 	catalog := points.NewCatalog(s.proc, client, s.groups, s.pins, s.pointReader)
 	d := dial(t, s, "v")
@@ -79,8 +86,8 @@ func TestCommandsFollowContent(t *testing.T) {
 	}{
 		{"verify", func() error {
 			r, err := verifier.Verify(t.Context(), "v", quiet)
-			if err == nil && !r.Equal {
-				t.Errorf("verify: %+v", r)
+			if n := traffic.Sent.Load() + traffic.Received.Load(); err == nil && (!r.Equal || n > 16<<10) {
+				t.Errorf("verify took %d bytes: %+v", n, r)
 			}
 			return err
 		}},
@@ -103,6 +110,45 @@ func TestCommandsFollowContent(t *testing.T) {
 		t.Logf("%s: %d calls, %d bytes", x.what, calls, bytes)
 		if calls == 0 || calls > 100 || bytes > 8<<20 {
 			t.Errorf("%s of a volume with next to nothing on it: %d calls, %d bytes from the provider", x.what, calls, bytes)
+		}
+	}
+}
+
+// The hashes for an equal volume take at most 0.005 % of its data. The count is taken before TLS, so the limit is a fifth lower.
+//
+//weir:extra
+func TestVerifySendsFewHashes(t *testing.T) {
+	c := testConfig(t)
+	c.Volumes = []config.Volume{{Name: "small", Size: 64 << 20, BlockSize: 512}, {Name: "large", Size: 256 << 20, BlockSize: 512}}
+	s := start(t, api.RoleAll, c)
+	defer stop(t, s)
+	var traffic rpc.Traffic
+	conn, hangUp, err := s.cluster.Dial(&traffic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hangUp()
+	client := cluster.New(s.proc)
+	client.Conn, client.Calls, client.LocalNode = conn, rpc.NewProviderClient(conn), s.cluster.LocalNode
+	for _, v := range c.Volumes {
+		d, piece := dial(t, s, v.Name), make([]byte, 1<<20)
+		defer d.Close()
+		for off := int64(0); off < int64(v.Size); off += int64(len(piece)) {
+			for at := 4096; at < len(piece); at += 4096 { // the first block is a hole
+				binary.LittleEndian.PutUint64(piece[at:], uint64(off)+uint64(at))
+			}
+			if err := d.WriteAt(piece, off, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := verify.New(s.cluster, s.groups, s.alerting).Verify(t.Context(), v.Name, quiet); err != nil { // waits until the node has the data
+			t.Fatal(err)
+		}
+		before := traffic.Sent.Load() + traffic.Received.Load()
+		r, err := verify.New(client, s.groups, s.alerting).Verify(t.Context(), v.Name, quiet)
+		n := traffic.Sent.Load() + traffic.Received.Load() - before
+		if t.Logf("%d bytes for %d MiB", n, v.Size>>20); err != nil || !r.Equal || n > uint64(v.Size)/25_000 {
+			t.Errorf("that is too much, or the result is wrong: %+v, %v", r, err)
 		}
 	}
 }

@@ -65,7 +65,8 @@ func similarImage(size int, read func(p []byte, off int64) error) similarVolume 
 func (r *vmRig) adopt(similar Similar) {
 	s := NewIncrementalRestore(RestoreOptions{Group: r.group.ID(), Content: r.store, Dir: r.t.TempDir(), HashesOnly: true, Similar: similar})
 	defer s.Close()
-	r.must(s.Advance(r.t.Context(), r.head()))
+	head, err := r.store.Head(r.t.Context(), r.group.ID())
+	r.must(errors.Join(err, s.Advance(r.t.Context(), head)))
 }
 
 // The leaves of the two disks take 8 and 64 KiB.
@@ -101,6 +102,9 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 				r.must(CreateRebased(t.Context(), r.group, r.head(), r.store, t.TempDir(), intercept.Options{}))
 			})
 			r.settle()
+			r.store.mu.Lock()
+			r.store.fault = nil // other gateways write from here on
+			r.store.mu.Unlock()
 			other := r.restored("other")
 			r.fenced(rpc.ErrStaleTerm)
 			other.start()

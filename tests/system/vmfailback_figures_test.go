@@ -98,7 +98,7 @@ func TestFailbackFigures(t *testing.T) {
 		sent, aim := link.bytes.Load(), compressed.Size()*12/10+disk.data/1000
 		t.Logf("%d MiB with %d MiB of data: downtime %.2f s; %d bytes on the link, %.3f times zstd -3 of the changes; the aim is %d",
 			disk.size>>20, disk.data>>20, done.Downtime, sent, float64(sent)/float64(compressed.Size()), aim)
-		if sent < compressed.Size()/2 || sent > aim+disk.data/512 { // to protect the machine again, the gateway fetches 8 bytes for each block
+		if sent < compressed.Size()/2 || sent > aim {
 			t.Error("the link has carried too much, or was bypassed")
 		}
 		v.expectHome()
