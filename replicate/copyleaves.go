@@ -11,22 +11,22 @@ import (
 
 // Similar finds local versions of the volumes of a restore without content, so that only the leaves that differ cross the link.
 type Similar interface {
-	// Find returns a version of v, which must be usable until the next call. It may have any size and content, and may fail.
-	Find(ctx context.Context, v intercept.OriginVolume) (_ blocksync.Local, ok bool)
+	// Find returns a version of v. It may have any size and content, and may fail.
+	Find(v intercept.OriginVolume) (_ blocksync.Local, ok bool)
 }
 
 // similarTo returns the leaves with which the provider's are compared to fill dst, the destination of v.
-func (s *IncrementalRestore) similarTo(ctx context.Context, v intercept.OriginVolume, dst blocksync.Destination) blocksync.Local {
+func (s *IncrementalRestore) similarTo(v intercept.OriginVolume, dst blocksync.Destination) blocksync.Local {
 	own := blocksync.Local{Size: v.Size, Leaves: dst.Leaves, DataFrom: dst.DataFrom}
 	if s.opt.Similar == nil {
 		return own
 	}
-	similar, ok := s.opt.Similar.Find(ctx, v)
+	similar, ok := s.opt.Similar.Find(v)
 	if !ok {
 		return own
 	}
 	padded := blockdiff.Padded(similar.Leaves, similar.Size)
-	return blocksync.Local{Size: v.Size, Reads: similar.Reads,
+	return blocksync.Local{Size: v.Size,
 		DataFrom: func(off, end int64) int64 { return dst.DataFrom(off, similar.DataFrom(off, end)) }, // an earlier attempt may have left data
 		Leaves: func(ctx context.Context, first, count int64) ([]leaf.Leaf, error) {
 			if leaves, err := padded(ctx, first, count); err == nil {

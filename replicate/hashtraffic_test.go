@@ -52,12 +52,12 @@ func (c comparingConn) Invoke(ctx context.Context, method string, request, reply
 // similarVolume offers itself for every volume.
 type similarVolume blocksync.Local
 
-func (v similarVolume) Find(context.Context, intercept.OriginVolume) (blocksync.Local, bool) {
+func (v similarVolume) Find(intercept.OriginVolume) (blocksync.Local, bool) {
 	return blocksync.Local(v), true
 }
 
 func similarImage(size int, read func(p []byte, off int64) error) similarVolume {
-	return similarVolume{Size: int64(size), Leaves: blockdiff.Hashed(read, int64(size), make([]byte, readBytesMax)), Reads: true,
+	return similarVolume{Size: int64(size), Leaves: blockdiff.Hashed(read, int64(size), make([]byte, readBytesMax)),
 		DataFrom: func(off, _ int64) int64 { return off }}
 }
 
@@ -96,7 +96,7 @@ func TestHashesFollowTheDifferences(t *testing.T) {
 				r.start()
 				r.settle()
 			})
-			step("an adoption with the VM's image", 1536, func() { r.adopt(similarImage(size, flat(r.disk).ReadAt)) })
+			step("an adoption with similar hashes", 1536, func() { r.adopt(similarImage(size, flat(r.disk).ReadAt)) })
 			step("a rebase", 1536, func() {
 				r.send(int64(size))
 				r.must(CreateRebased(t.Context(), r.group, r.head(), r.store, t.TempDir(), intercept.Options{}))
@@ -146,7 +146,7 @@ func TestStagedRoundWithAnUnlistedChange(t *testing.T) {
 }
 
 //weir:extra
-func TestAdoptionWithMisleadingImages(t *testing.T) {
+func TestAdoptionWithMisleadingHashes(t *testing.T) {
 	r := newVMRig(t)
 	r.store.compares.Store(true)
 	hollow := similarImage(vmDiskBytes, flat(make([]byte, vmDiskBytes)).ReadAt)

@@ -172,7 +172,7 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 	for i, v := range o.Volumes {
 		var err error
 		if dst := s.destination(i, v, progress); s.opt.HashesOnly {
-			err = s.copyLeaves(ctx, sources[i], s.similarTo(ctx, v, dst), i, dst)
+			err = s.copyLeaves(ctx, sources[i], s.similarTo(v, dst), i, dst)
 		} else {
 			err = sources[i].Sync(ctx, dst, changes[i])
 		}

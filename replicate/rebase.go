@@ -50,7 +50,7 @@ func CreateRebased(ctx context.Context, old *intercept.Group, head Head, content
 // similarGroup is the Similar that has the leaves of an open group.
 type similarGroup struct{ group *intercept.Group }
 
-func (g similarGroup) Find(_ context.Context, want intercept.OriginVolume) (_ blocksync.Local, ok bool) {
+func (g similarGroup) Find(want intercept.OriginVolume) (_ blocksync.Local, ok bool) {
 	for _, v := range g.group.Volumes() {
 		if v.ID() == want.ID {
 			return blocksync.Local{Size: v.Size(), Leaves: blockdiff.Stored(v.Leaves), DataFrom: v.DataFrom}, true

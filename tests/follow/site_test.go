@@ -225,9 +225,6 @@ func (s *site) checkAdopted(h *host) {
 	if sent+received > diskBytes/100 {
 		s.t.Errorf("more than 1%% of the data has crossed the link")
 	}
-	if received > diskBytes/1024 {
-		s.t.Errorf("the gateway has received more than half of the disk's hashes")
-	}
 	if left, _ := filepath.Glob(filepath.Join(h.gateway.Data, "groups", "web.*")); len(left) > 0 {
 		s.t.Errorf("left over: %v", left)
 	}

@@ -32,7 +32,7 @@ type Home struct {
 	roundInterval atomic.Int64 // see SetRoundInterval
 }
 
-// Similar has this host's versions of the disks of a machine that is being adopted.
+// Similar has this gateway's outdated hashes of a machine that is being adopted.
 type Similar interface {
 	replicate.Similar
 	Close()

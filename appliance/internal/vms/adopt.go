@@ -286,7 +286,7 @@ func (s *Service) advance(ctx context.Context, machine string) error {
 
 // createAdopted deletes the outdated copy of a machine, and creates the group that adopts it. The caller holds mu.
 func (s *Service) createAdopted(ctx context.Context, machine string, a *adoption) (err error) {
-	similar := s.openSimilar(machine, a)
+	similar := s.openOldHashes(machine)
 	defer func() {
 		if err != nil {
 			similar.Close()
