@@ -115,6 +115,9 @@ func (o *partialOld) holder(block int64) *PointView {
 
 // heldBy returns those of blocks that v has.
 func (o *partialOld) heldBy(v *PointView, blocks []int64) []int64 {
+	if o.staging == nil {
+		return blocks
+	}
 	return slices.DeleteFunc(slices.Clone(blocks), func(block int64) bool { return o.holder(block) != v })
 }
 

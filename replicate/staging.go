@@ -116,7 +116,7 @@ func (s *Shipper) packUnstaged(ctx context.Context, term uint64, ledger intercep
 	for i := range volumes {
 		v := &volumes[i]
 		real := s.headView(ctx, v.ID)
-		if v.Extents, _, err = s.differences(ctx, v, real.source(), blocksync.Stored); err != nil {
+		if v.Extents, _, err = s.differences(ctx, v, real.source().WithTimeout(resyncCallTimeout), blocksync.Stored); err != nil {
 			return fmt.Errorf("volume %s: comparing with %s: %w", v.Name, real.point, err)
 		}
 		v.Old = newPartialOld(real, nil, v.New)

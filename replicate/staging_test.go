@@ -18,7 +18,7 @@ import (
 type signingStore struct {
 	*store
 	calls    atomic.Int64
-	timeOut  atomic.Bool // the next request for signatures times out
+	timeOut  atomic.Bool // the next request for hashes times out
 	isOutage bool        // the check of the session then fails too
 	down     atomic.Bool
 }

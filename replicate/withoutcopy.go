@@ -101,10 +101,13 @@ func (s *Shipper) learnOld(term uint64, volumes []intercept.EpochVolume) error {
 			if !sign || len(blocks) == 0 {
 				continue
 			}
+			if err := s.awaitIngestion(o, blocks[0]); err != nil {
+				return err
+			}
 			if err = s.locateOld(o, blocks, written); err == nil {
 				continue
 			}
-			if intercept.IsUnavailable(err) || errors.Is(err, errNoAnswer) && s.waitsForSignatures(term, o) {
+			if intercept.IsUnavailable(err) || errors.Is(err, errNoAnswer) && s.unreachable(o.remote.ctx, term) {
 				return err
 			}
 			sign = false
@@ -114,15 +117,26 @@ func (s *Shipper) learnOld(term uint64, volumes []intercept.EpochVolume) error {
 	return nil
 }
 
+// awaitIngestion lets a staged part wait until a node has ingested the previous one, because whole blocks would not end the round sooner.
+// It asks for the leaf of one old block, and returns errNoAnswer if the part must be packaged again.
+func (s *Shipper) awaitIngestion(o *partialOld, block int64) error {
+	if o.staging == nil || o.local == nil { // without local, fetchLeaves has waited
+		return nil
+	}
+	if _, err := s.blockLeaves(o.holder(block), []int64{block}); errors.Is(err, errNoAnswer) {
+		return err
+	}
+	return nil
+}
+
 // reachTimeout is the time after which the provider counts as unreachable.
 const reachTimeout = 5 * time.Second
 
-// waitsForSignatures reports whether an epoch is packaged again after errNoAnswer. Whole blocks are worth their cost only if they make a
-// recovery point sooner, which they do neither in a staged part nor during an outage.
-func (s *Shipper) waitsForSignatures(term uint64, o *partialOld) bool {
-	ctx, cancel := context.WithTimeout(o.remote.ctx, reachTimeout)
+// unreachable reports whether signatures are missing because of an outage, during which whole blocks could not be sent either.
+func (s *Shipper) unreachable(ctx context.Context, term uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	return o.staging != nil || s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, ident.Point{}) != nil
+	return s.opt.Provider.CheckSession(ctx, s.opt.Group.ID(), term, ident.Point{}) != nil
 }
 
 // fetchLeaves fetches the old leaves of the written blocks, unless the gateway has them. A staging volume holds those that are not zero
