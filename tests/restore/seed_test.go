@@ -94,6 +94,18 @@ func TestGuideSeed(t *testing.T) {
 		t.Error("the carried image was changed")
 	}
 
+	if _, err := s.try(s.node, "seed", "add", usb+"/web-data.raw"); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := s.try(s.node, "disk", "add", "web-hdb", "raw", usb+"/web-data.raw", "--policy", "resync"); err == nil || !strings.Contains(out+err.Error(), "weir seed delete 3") {
+		t.Errorf("a seed as a standby disk: %v\n%s", err, out)
+	}
+	_, err := s.try(s.node, "seed", "delete", "3")
+	s.must(err)
+	r.Run("disk add")
+	s.weir("wait", "web-hdb")
+	s.Tool("qemu-img", "compare", "-U", s.Images[1], usb+"/web-data.raw")
+
 	testenv.Progress(t, "the way home")
 	r.Run("snapshot export")
 	r.Run("snapshot export")

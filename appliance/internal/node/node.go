@@ -16,9 +16,9 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/transfer/seed"
 	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/raftstore/writeback"
-	"github.com/weirstor/weir/replicate/blockref"
 	"github.com/weirstor/weir/target/backoff"
 )
 
@@ -28,7 +28,7 @@ type Node struct {
 	Raft *raftstore.Node // nil in role gateway
 
 	PlanMover raftstore.PlanMover // set before Start
-	Seeds     blockref.Seeds      // set before Start
+	Seeds     *seed.Set           // set before Start
 }
 
 // New returns a node that is not running until Start.
@@ -51,7 +51,9 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		Name: l.Identity.Name, DataDir: filepath.Join(s.proc.Config.Data, "provider"),
 		Listen: s.proc.Config.Listen, Advertise: address, TLS: l.TLS(),
 		MemoryBytes: s.proc.Memory.Node, ReserveBytes: daemon.PackReserve, ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
-		DiskPlace:  func(path string) error { return s.proc.CheckOutsideData(config.Disk{Place: path}) },
+		DiskPlace: func(path string) error {
+			return cmp.Or(s.proc.CheckOutsideData(config.Disk{Place: path}), s.Seeds.CheckNotSeed(path))
+		},
 		DiskPlaces: places,
 		Encryption: encryption(s.proc.Config.Encryption),
 		Lending:    raftstore.DedupScope(s.proc.Config.Lending),

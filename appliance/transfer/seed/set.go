@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -141,6 +142,26 @@ func (s *Set) describe(d *seed) api.Seed {
 		out.Problem = err.Error()
 	}
 	return out
+}
+
+// CheckNotSeed refuses the source of a seed as a standby disk, whose lock would keep the seed from being read.
+func (s *Set) CheckNotSeed(path string) error {
+	for _, d := range s.all() {
+		if filepath.Clean(path) == filepath.Clean(d.Source) || sameDevice(path, d.Source) {
+			return fmt.Errorf("%s is seed %d; add it as a standby disk when the first copy is complete, or first run: weir seed delete %d", path, d.id, d.id)
+		}
+	}
+	return nil
+}
+
+// sameDevice examines only paths in /dev, because the file system of a carried disk may hang.
+func sameDevice(a, b string) bool {
+	if !strings.HasPrefix(a, "/dev/") || !strings.HasPrefix(b, "/dev/") {
+		return false
+	}
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 // Delete removes a seed, and closes its image.
