@@ -59,6 +59,7 @@ type job struct {
 
 	since    Result // Options.Since
 	fetched  Prefetched
+	kept     map[string]vm.Written // from stampKept
 	journal  *Journal
 	session  *Session
 	headers  map[string]headers // by source

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/blocksync"
@@ -51,7 +52,8 @@ type Result struct {
 	Assumed   bool     `json:"-"` // only the Baseline vouches for some blocks
 	Untracked []string `json:"-"` // the disks that differed from the Baseline, and were therefore compared in full
 
-	paths map[string]string // from knownImages
+	paths map[string]string // from restoredPaths
+	kept  map[string]vm.Written
 }
 
 // ImageState identifies the content of an image.
@@ -89,6 +91,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if j.Guarded || opt.Stamp == "" {
 		opt.Baseline = nil
 	}
+	j.kept = j.stampKept(opt.Baseline)
 	if err := j.checkConfirmed(); err != nil {
 		return Result{}, err
 	}
@@ -325,7 +328,7 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.knownImages(opt.Baseline)}
+	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.restoredPaths(), kept: j.kept, Assumed: len(j.kept) > 0}
 	for _, d := range j.disks {
 		for _, path := range d.chain.Own {
 			if err := syncFile(path); err != nil {

@@ -2,40 +2,51 @@ package vmrestore
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
 
-// knownImages returns, by disk, the paths of the images that hold the point under the point's names, and of those that were left with the
-// content of b, which may be nil.
-func (j *job) knownImages(b *Baseline) map[string]string {
+// restoredPaths returns, by disk, the images that hold the point under the point's names.
+func (j *job) restoredPaths() map[string]string {
 	paths := map[string]string{}
 	for _, d := range j.disks {
 		if d.storage.Name == d.Name {
 			paths[d.Name] = d.storage.Path
 		}
 	}
+	return paths
+}
+
+// stampKept describes the images that have the content of b, which may be nil, and that the job leaves as they are.
+func (j *job) stampKept(b *Baseline) map[string]vm.Written {
+	paths := map[string]string{}
 	for _, d := range j.Disks {
 		taken := slices.ContainsFunc(j.disks, func(other *disk) bool { return other.Name == d.Name })
 		if d.Action == api.RestoreKeep && !taken && b != nil && b.volumeOf(d.Name) != nil && (b.Halted || !b.Shared) {
 			paths[d.Name] = d.Image
 		}
 	}
-	delete(paths, vm.NVRAMDisk) // every round reads it
-	return paths
+	return stampPaths(paths)
 }
 
-// Stamps describes the known images for their protector, without any changed range. It must be called while the images are closed and
-// the domain still has the guard. It is empty for a Result that was loaded from a record.
-func (r Result) Stamps() map[string]vm.Written {
+func stampPaths(paths map[string]string) map[string]vm.Written {
 	disks := map[string]vm.Written{}
-	for name, path := range r.paths {
-		if stamp, err := vm.WriteStamp(path); err == nil {
+	for name, path := range paths {
+		if stamp, err := vm.WriteStamp(path); err == nil && name != vm.NVRAMDisk { // every round reads the UEFI variables
 			disks[name] = vm.Written{Stamp: stamp}
 		}
 	}
+	return disks
+}
+
+// Stamps describes the known images for their protector, without any changed range. It must be called as soon as the images are closed,
+// which may write to them, and before Release. It is empty for a Result that was loaded from a record.
+func (r Result) Stamps() map[string]vm.Written {
+	disks := stampPaths(r.paths)
+	maps.Copy(disks, r.kept)
 	return disks
 }
 

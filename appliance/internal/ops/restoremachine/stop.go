@@ -29,8 +29,8 @@ func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progr
 		err := s.halt(ctx, q, report)
 		if err == nil {
 			return s.store(q.record)
-		} else if ctx.Err() != nil {
-			return err
+		} else if ctx.Err() != nil || q.machine.refresh(ctx) != nil { // a second snapshot would fail too
+			return fmt.Errorf("VM %s was not restored, and is resumed if the restore has paused it: %w", q.plan.Domain, err)
 		}
 		q.machine.group.Event("warning", "machine.restore_slow", fmt.Sprintf("the restore of VM %s must read its whole disks while it is off: %v", q.plan.Domain, err))
 	}
@@ -72,6 +72,8 @@ func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Prog
 // catchUp has a round committed, so that little is left for that of the undo snapshot.
 func (s *Service) catchUp(ctx context.Context, q *request) error {
 	g := q.machine.group
+	ctx, stop := g.WithRoundLimit(ctx)
+	defer stop()
 	defer s.expectEarlier(g, q.record)()
 	s.pause(ctx, q.record, 0)
 	if err := g.Protector().CatchUp(ctx); err != nil {
@@ -132,13 +134,10 @@ func (s *Service) cancel(ctx context.Context, r record) error {
 // unpause resumes a VM that an interrupted restore may have left paused.
 func (s *Service) unpause(ctx context.Context, r record) error {
 	m, err := s.findProtected(r.Point.Group.String())
-	if err == nil {
-		err = m.refresh(ctx)
+	if err == nil && m.refresh(ctx) == nil { // an outage of the cluster must not keep the VM down
+		err = m.checkHere()
 	}
-	if err == nil {
-		err = m.checkHere() // the source of a failed-over machine must stay paused
-	}
-	if err != nil {
+	if err != nil || m.status.State == api.ProtectionPromoted { // the source of a failed-over machine stays paused
 		return err
 	}
 	return r.Target.Power().Resume(ctx)

@@ -81,8 +81,10 @@ func (s *Service) expectEarlier(g *group.Group, r record) (end func()) {
 	return func() {}
 }
 
-// snapshot names a new round. Unlike other snapshots, it waits for its round without a limit, because that may read all disks.
+// snapshot names a new round. It waits for as long as that makes progress.
 func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) (api.Point, error) {
+	ctx, stop := g.WithRoundLimit(ctx)
+	defer stop()
 	defer s.expectEarlier(g, r)()
 	s.pause(ctx, r, 0)
 	if err := s.finishFirstCopy(ctx, g); err != nil {
