@@ -97,7 +97,11 @@ func (s trackedSite) restore(in api.MachineRestore, reason string) api.MachineRe
 	in.DryRun = true
 	plan, err := s.request(in)
 	s.must(err)
-	if notes := fmt.Sprint(plan.Notes); strings.Count(notes, " in full ") != min(len(reason), 1) || !strings.Contains(notes, reason) {
+	reads := min(len(reason), 1)
+	if in.CompareFirst { // its undo snapshot has one too
+		reads++
+	}
+	if notes := fmt.Sprint(plan.Notes); strings.Count(notes, " in full ") != reads || !strings.Contains(notes, reason) {
 		s.t.Errorf("the preview has the notes %s, want the reason %q", notes, reason)
 	}
 	in.DryRun = false
@@ -238,7 +242,13 @@ func TestRestoreWithoutProof(t *testing.T) {
 		s.write(1 << 20)
 		c.change()
 		c.in.Start = true
-		if out := s.restore(c.in, c.reason); out.Compared >= trackedBytes != c.rereads {
+		before := s.content("web")
+		out := s.restore(c.in, c.reason)
+		if c.in.CompareFirst {
+			before[0][vmtest.ShutdownCounter]++
+			s.wantSnapshot(out.Undo, before)
+		}
+		if out.Compared >= trackedBytes != c.rereads {
 			t.Errorf("%s: %d bytes were compared", c.name, out.Compared)
 		}
 		s.want("web", s.good)

@@ -30,17 +30,25 @@ func (v *vm) restore() {
 		v.expectRestored(want, before)
 		return
 	}
+	if v.oneIn(3) {
+		v.restoreAndStart(command, want, before)
+		return
+	}
 	began := time.Now()
 	out := v.weir(v.gateway(), command...)
 	v.restoreTime = time.Since(began)
 	if v.expectRestored(want, before); v.coin() {
-		restored := v.remember()
-		v.weir(v.gateway(), append(v.printed(out, "weir restore"), "--yes", "--start")...)
-		v.expectRestored(before, restored)
-		v.running, v.unclear = true, false
-		v.expectPower()
-		v.resumeGuest()
+		v.restoreAndStart(append(v.printed(out, "weir restore"), "--yes"), before, v.remember())
 	}
+}
+
+// restoreAndStart runs a restore with --start, so that the guest's next writes depend on the tracking that it sets up.
+func (v *vm) restoreAndStart(command []string, want, before machine) {
+	v.weir(v.gateway(), append(command, "--start")...)
+	v.expectRestored(want, before)
+	v.running, v.unclear = true, false
+	v.expectPower()
+	v.resumeGuest()
 }
 
 // bookmark creates a snapshot, and returns the machine that it must have.

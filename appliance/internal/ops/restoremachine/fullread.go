@@ -33,6 +33,8 @@ func (s *Service) noteFullReads(ctx context.Context, q *request) error {
 		note(saving, "is off", total, q.plan.HaltError.Error())
 	case q.record.Target.Returned:
 		note(saving, "is off", total, "this gateway has not read them yet")
+	case q.plan.Running && q.CompareFirst:
+		note(saving, "still runs", total, q.whyNoBaseline())
 	case q.plan.Running:
 		note(saving, "still runs", total, s.vms.WhyFullRead(ctx, q.record.Machine))
 	default:

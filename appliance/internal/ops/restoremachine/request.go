@@ -29,6 +29,7 @@ type request struct {
 	known   vmrestore.Options // its Baseline and Fetched, which no record keeps
 	result  api.MachineRestored
 
+	unverified  bool   // the comparison of the running VM for CompareFirst has failed
 	adoptedFrom string // the gateway from which the request takes the machine over
 }
 

@@ -15,7 +15,9 @@ import (
 const shutdownPatience = time.Minute
 
 // halts reports whether the undo snapshot is taken before QEMU ends.
-func (q *request) halts() bool { return q.plan.Running && q.save && q.plan.HaltError == nil }
+func (q *request) halts() bool {
+	return q.plan.Running && q.save && q.plan.HaltError == nil && !q.unverified
+}
 
 // prepare stops the VM, saves its state, and stores the record.
 func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progress)) error {
@@ -52,7 +54,7 @@ func fromCluster(err error) error {
 func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Progress)) error {
 	if q.halts() {
 		report(api.Progress{What: "copying the latest changes of VM " + q.plan.Domain})
-		if err := s.catchUp(ctx, q); err != nil {
+		if err := s.catchUp(ctx, q, report); err != nil {
 			return err
 		}
 	}
@@ -69,14 +71,18 @@ func (s *Service) prefetch(ctx context.Context, q *request, report func(api.Prog
 	return s.plan(ctx, q)
 }
 
-// catchUp has a round committed, so that little is left for that of the undo snapshot.
-func (s *Service) catchUp(ctx context.Context, q *request) error {
+// catchUp has a round committed, so that little is left for that of the undo snapshot. A round that fails is not an error, because that
+// of a stopped VM may still succeed.
+func (s *Service) catchUp(ctx context.Context, q *request, report func(api.Progress)) error {
 	g := q.machine.group
 	ctx, stop := g.WithRoundLimit(ctx)
 	defer stop()
 	defer s.expectEarlier(g, q.record)()
 	s.pause(ctx, q.record, 0)
-	if err := g.Protector().CatchUp(ctx); err != nil {
+	if q.CompareFirst { // the undo snapshot must not rely on the tracking either
+		result := g.Protector().Verify(ctx, g.Path.Volumes(), report)
+		q.unverified = result == nil || result.Error != ""
+	} else if err := g.Protector().CatchUp(ctx); err != nil {
 		return err
 	}
 	return s.awaitLastRound(ctx, g)
