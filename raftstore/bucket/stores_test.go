@@ -99,7 +99,7 @@ func TestSlowLine(t *testing.T) {
 	if err := put(5*time.Second, 40<<20); err != nil { // exceeds the loopback buffers and takes at least 6 s
 		t.Errorf("on a slow line: %v", err)
 	}
-	if err := put(50*time.Millisecond, 1); !errors.Is(err, bucket.ErrUnavailable) || !strings.Contains(err.Error(), "nothing was sent") {
+	if err := put(50*time.Millisecond, 1); !errors.Is(err, bucket.ErrUnavailable) || !strings.Contains(err.Error(), "no progress for 50ms") {
 		t.Errorf("on a dead line: %v", err)
 	}
 }

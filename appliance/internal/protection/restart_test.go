@@ -35,7 +35,7 @@ func TestComparisonAfterARestore(t *testing.T) {
 			last := r.describe().Last.ID
 			time.Sleep(75 * time.Second)
 			r.expect(r.describe().Last.ID != last && len(r.Suspect()) == 0, "the periodic rounds have waited for the comparison")
-			time.Sleep(2 * time.Minute)
+			time.Sleep(3 * time.Minute) // the usual pace takes ten in all
 			r.equals(s)
 		},
 	}.run(t, protected)

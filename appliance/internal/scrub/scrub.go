@@ -22,7 +22,7 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// scrubTimeout is never reached. Without a deadline, a node would end the scrub after a minute.
+// scrubTimeout is never reached. Nodes, including those of older releases, end a call without a deadline after a minute.
 const scrubTimeout = 10 * 365 * 24 * time.Hour
 
 // Scrubber has the gateway and the nodes verify their stored data, and repairs from the gateway's volumes the damage that no replica

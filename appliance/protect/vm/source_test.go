@@ -65,6 +65,7 @@ func TestRounds(t *testing.T) {
 		t.Log("no bitmap outlives QEMU")
 		r.Start()
 		r.write(0, 3<<20, 4096, 6)
+		r.write(1, 3<<20, 4096, 6)
 		r.round("hda", "hdb")
 		r.must(r.source.Quiesce(t.Context()))
 		if !r.Paused() {

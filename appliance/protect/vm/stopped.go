@@ -47,7 +47,9 @@ func (s *Source) copyStopped(ctx context.Context, r *protect.Round, transfers []
 		}
 	}
 	for i, image := range inv.images() {
-		if updated && image.OnDevice {
+		// The comparison that follows a restore takes the place of the second read.
+		base := s.baselineOf(r.Disks[i].Name, r.Disks[i].Since)
+		if restored := base.restored && base.stamp == image.Stamp; updated && image.OnDevice && !restored {
 			if err := s.readAgain(ctx, transfers[i], image); err != nil {
 				return protect.Result{}, err
 			}
