@@ -120,16 +120,23 @@ func (s *Source) fetch(ctx context.Context, buf *batchBuffer, blocks []int64) ([
 	if len(blocks) == 0 {
 		return nil, nil
 	}
-	request := &rpc.ReadBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks)), Size: s.size,
-		Fast: s.bottleneck.isProcessor()}
+	data := buf[:len(blocks)*leaf.BlockSize]
+	return data, s.fetchInto(ctx, data, blocks, s.bottleneck.isProcessor())
+}
+
+func (s *Source) fetchInto(ctx context.Context, data []byte, blocks []int64, fast bool) error {
+	request := &rpc.ReadBlocksRequest{Point: s.point, Volume: s.volume.UUID[:], Blocks: encodeRuns(runsOf(blocks)), Size: s.size, Fast: fast}
 	began := time.Now()
 	reply, err := call(ctx, s, request, rpc.BlocksClient.ReadBlocks, Server.ReadBlocks)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.bottleneck.observe(reply, len(blocks), time.Since(began))
 	s.fetched.Add(sizeOf(blocks, s.size))
 	s.received.Add(int64(len(reply.GetData()) + len(reply.GetFrames())))
-	data := buf[:len(blocks)*leaf.BlockSize]
-	return data, decodeReply(data, reply)
+	if err := decodeReply(data, reply); err == nil || !fast {
+		return err
+	}
+	// The node has not decoded the frames. When it does, it finds the damage and looks for another copy.
+	return s.fetchInto(ctx, data, blocks, false)
 }

@@ -2,9 +2,11 @@ package blocksync
 
 import (
 	"bytes"
+	"context"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
+	"google.golang.org/grpc"
 
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate/pack"
@@ -27,4 +29,26 @@ func FuzzDecodeReply(f *testing.F) {
 			t.Error("the result depends on the buffer")
 		}
 	})
+}
+
+// badFrames is a node with one block, whose stored frame cannot be decoded.
+type badFrames struct {
+	grpc.ClientConnInterface
+	block []byte
+}
+
+func (c badFrames) Invoke(_ context.Context, _ string, request, reply any, _ ...grpc.CallOption) error {
+	r := reply.(*rpc.ReadBlocksReply)
+	if r.Data = compress(c.block); request.(*rpc.ReadBlocksRequest).GetFast() {
+		r.Fast, r.Data, r.Frames = true, s2.Encode(nil, nil), frame{0, 1, pack.BulkZstd, c.block}.append(nil)
+	}
+	return nil
+}
+
+func TestBadFrameIsFetchedAgain(t *testing.T) {
+	want, got := bytes.Repeat([]byte{1}, leaf.BlockSize), make([]byte, leaf.BlockSize)
+	s := &Source{conn: badFrames{block: want}, size: leaf.BlockSize}
+	if err := s.fetchInto(t.Context(), got, []int64{0}, true); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the block was not fetched: %v", err)
+	}
 }

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -23,11 +24,8 @@ func (rec record) isDefault() bool {
 // loadDefaults adds the volumes in defaultsDir that the rules file does not have.
 func (t *Table) loadDefaults() error {
 	dir := filepath.Join(t.dir, defaultsDir)
-	if err := t.files.MkdirAll(dir); err != nil {
-		return fmt.Errorf("access rules: %w", err)
-	}
 	files, err := os.ReadDir(dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("access rules: %w", err)
 	}
 	for _, f := range files {
@@ -46,13 +44,17 @@ func (t *Table) loadDefaults() error {
 
 // writeDefaultsLocked is like writeLocked for new volumes of a group whose rules were never set.
 func (t *Table) writeDefaultsLocked(group ident.UUID, records map[ident.UUID]record) error {
+	dir := filepath.Join(t.dir, defaultsDir)
+	if err := t.files.MkdirAll(dir); err != nil {
+		return fmt.Errorf("access rules: %w", err)
+	}
 	next := maps.Clone(records)
 	for key := range t.mu.ofGroup[group] {
 		if !t.mu.inRulesFile[key] {
 			next[key] = t.mu.records[key]
 		}
 	}
-	if err := t.save(recordfile.File(filepath.Join(t.dir, defaultsDir, group.String()+".json")), next); err != nil {
+	if err := t.save(recordfile.File(filepath.Join(dir, group.String()+".json")), next); err != nil {
 		return err
 	}
 	t.addLocked(records)

@@ -33,7 +33,8 @@ type pacer struct {
 	free     float64 // cores that deduplication could have used between the last two samples
 }
 
-// loadSample is a reading of the processor time that all programs on the computer have used.
+// loadSample is a reading of the processor time that all programs on the computer have used. Waiting for a disk counts half,
+// because some of it is caused by deduplication itself.
 type loadSample struct {
 	at    time.Time
 	busy  time.Duration
@@ -43,9 +44,9 @@ type loadSample struct {
 func sampleLoad() loadSample {
 	s := loadSample{at: time.Now()}
 	stat, _ := os.ReadFile("/proc/stat") // parsing then fails
-	var user, nice, system int64
-	if _, err := fmt.Sscanf(string(stat), "cpu %d %d %d", &user, &nice, &system); err == nil {
-		s.busy, s.cores = time.Duration(user+nice+system)*kernelTick, strings.Count(string(stat), "\ncpu")
+	var user, nice, system, idle, waiting int64
+	if _, err := fmt.Sscanf(string(stat), "cpu %d %d %d %d %d", &user, &nice, &system, &idle, &waiting); err == nil {
+		s.busy, s.cores = time.Duration(user+nice+system+waiting/2)*kernelTick, strings.Count(string(stat), "\ncpu")
 	}
 	return s
 }
