@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	reportWait   = 2 * time.Second  // the longest time for which a report waits for new orders
-	offlineAfter = 30 * time.Second // without a call from the protector
+	reportWait   = 2 * time.Second        // the longest time for which a report waits for new orders
+	confirmWait  = 100 * time.Millisecond // the same while a caller waits for the next report to confirm a pause
+	offlineAfter = 30 * time.Second       // without a call from the protector
 	warningsMax  = 16
 )
 
@@ -65,7 +66,11 @@ func (m *machine) receive(ctx context.Context, in api.ProtectorReport) (api.Prot
 	if err := m.note(in); err != nil {
 		return api.ProtectorOrders{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	wait := reportWait
+	if pause := m.pauseName(); pause != "" && pause != in.Paused {
+		wait = confirmWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for {
 		orders, changed := m.orders()
