@@ -29,13 +29,14 @@ type request struct {
 	known   vmrestore.Options // its Baseline and Fetched, which no record keeps
 	result  api.MachineRestored
 
+	allowRounds func() // ends the hold of the undo snapshot, and can be repeated
 	unverified  bool   // the comparison of the running VM for CompareFirst has failed
 	adoptedFrom string // the gateway from which the request takes the machine over
 }
 
 // RestoreVM implements admin.MachineRestorer.
 func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRestore, report func(api.Progress)) (_ api.MachineRestored, err error) {
-	q := &request{MachineRestore: in}
+	q := &request{MachineRestore: in, allowRounds: func() {}}
 	if q.machine, err = s.findVM(ctx, name, in); err != nil {
 		return q.result, err
 	}
@@ -212,7 +213,10 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 	if err := s.pin(ctx, q.record); err != nil {
 		return err
 	}
-	defer func() { q.known.Fetched.Close() }()
+	defer func() {
+		q.allowRounds()
+		q.known.Fetched.Close()
+	}()
 	if err := s.prepare(ctx, q, report); err != nil {
 		return q.offerStart(ctx, err)
 	}

@@ -60,7 +60,7 @@ func (s *Service) saveState(ctx context.Context, q *request, report func(api.Pro
 		return err
 	}
 	defer end()
-	saved, err := s.snapshot(ctx, m.group, r)
+	saved, err := s.snapshot(ctx, q)
 	if err != nil || q.whyNoBaseline() != "" {
 		return err
 	}
@@ -81,8 +81,10 @@ func (s *Service) expectEarlier(g *group.Group, r record) (end func()) {
 	return func() {}
 }
 
-// snapshot names a new round. It waits for as long as that makes progress.
-func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) (api.Point, error) {
+// snapshot names a new round. It waits for as long as that makes progress. It keeps further rounds from beginning, because the
+// first round after the restore is incremental only if it directly follows this one.
+func (s *Service) snapshot(ctx context.Context, q *request) (api.Point, error) {
+	g, r := q.machine.group, q.record
 	ctx, stop := g.WithRoundLimit(ctx)
 	defer stop()
 	defer s.expectEarlier(g, r)()
@@ -91,11 +93,12 @@ func (s *Service) snapshot(ctx context.Context, g *group.Group, r record) (api.P
 		return api.Point{}, err
 	}
 	saved, err := g.MakePoint(ctx, r.Undo, func(ctx context.Context, name string) (ident.Seq, error) {
+		q.allowRounds() // after an earlier attempt
 		release, err := g.Protector().HoldNewRound(ctx)
 		if err != nil {
 			return 0, err
 		}
-		defer release()
+		q.allowRounds = release
 		end, err := g.Path.Seal(ctx, name)
 		if end != 0 {
 			g.RecordLifetime(name, end, group.Lifetime{Keep: group.SafetyLifetime})
