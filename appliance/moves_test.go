@@ -146,6 +146,7 @@ func TestMoveVolume(t *testing.T) {
 	m.refused(m.move(ctx, "main", "", nil))
 }
 
+//weir:extra
 func TestMoveIsCutOff(t *testing.T) {
 	m := startMoving(t)
 	for _, c := range []struct{ to, step, want string }{

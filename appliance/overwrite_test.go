@@ -12,6 +12,8 @@ import (
 
 // An overwrite that a quota holds up opens one session after another. It must not take the group back from a gateway that has taken
 // it since, or both would accept writes.
+//
+//weir:extra
 func TestOverwriteTakesTheGroupOnce(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		t.Run(fmt.Sprint("restart=", restart), func(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 // following its advice must then leave the machine with its own data, or with errors for the blocks whose only copy was damaged.
 //
 //weir:no-race
+//weir:extra
 func TestFailoverDamageSweep(t *testing.T) {
 	s := newRecoverySite(t, "")
 	s.ok(s.failOver())
@@ -203,7 +204,7 @@ func (s *recoverySite) awaitFill() (f api.Failover) {
 	return f
 }
 
-// sweep damages each kind of file that matches in each way, starts the node, and calls check. The quick tier runs a sample.
+// sweep damages each kind of file that matches in each way, starts the node, and calls check. With -short, it runs a sample.
 func (s *recoverySite) sweep(kinds string, older damagetest.Files, check func(*recoverySite)) {
 	saved, files, seed := filepath.Join(s.t.TempDir(), "site"), s.files(), testenv.Seed(s.t)
 	copyTree(s.t, s.root, saved)

@@ -165,6 +165,8 @@ func TestRevertIsKilled(t *testing.T) {
 }
 
 // If a crash loses the fetched data halfway through a revert, the volumes stay closed, health reports it, and its advice works.
+//
+//weir:extra
 func TestRevertStopsHalfWay(t *testing.T) {
 	s := newRevertSite(t)
 	s.killAt(reverter.StepWrite, 60)
@@ -221,6 +223,8 @@ func TestRevertChooses(t *testing.T) {
 }
 
 // In sync mode, a revert blocks hosts of other volumes only with confirmation, and their concurrent writes are not lost.
+//
+//weir:extra
 func TestRevertInModeSync(t *testing.T) {
 	s := newRevertSite(t)
 	if _, err := s.groupControl.SetGroupMode(t.Context(), api.DefaultGroup, api.GroupMode{Mode: api.ModeSync}); err != nil {
@@ -247,6 +251,8 @@ func TestRevertInModeSync(t *testing.T) {
 }
 
 // A grown volume keeps its size, with zeroes after the old end. A deleted volume is restored with its access rules.
+//
+//weir:extra
 func TestRevertGrownAndDeleted(t *testing.T) {
 	s := newRevertSite(t)
 	if _, err := s.volumes.ResizeVolume(t.Context(), "b", 2*revertBytes); err != nil {
@@ -296,6 +302,8 @@ func TestRevertOfDeletedFails(t *testing.T) {
 }
 
 // If one deleted volume cannot be recreated, none is, and the volume that took its name stays.
+//
+//weir:extra
 func TestRevertFindsNameTaken(t *testing.T) {
 	s := newRevertSite(t)
 	if err := errors.Join(s.volumes.DeleteVolume(t.Context(), "a", true), s.volumes.DeleteVolume(t.Context(), "b", true)); err != nil {

@@ -34,6 +34,7 @@ const (
 // readable as soon as the standby disk is. Until then, only the damaged blocks may be missing, and both sites must name them (G9).
 //
 //weir:no-race
+//weir:extra
 func TestDamageWithLostGatewaySweep(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	states, damages := []string{standbyDestroyed, standbyUnmounted, standbyAttached, standbyReleased}, []damagetest.Damage{damagetest.Zero, damagetest.Flip, damagetest.Truncate}

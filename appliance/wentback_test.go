@@ -15,6 +15,8 @@ import (
 
 // A provider is rolled back while its running gateway still considers the last point committed. Hosts keep writing, and a wait returns only
 // when the provider has the content again (G15).
+//
+//weir:extra
 func TestProviderPutBackUnderAGateway(t *testing.T) {
 	for _, c := range []putBack{
 		{name: "within the session, idle", inSession: true},

@@ -592,6 +592,7 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 // The process dies at the k-th operation. All acknowledged writes survive (G1).
 //
 //weir:race-full-only
+//weir:extra
 func TestKillAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -55,6 +55,7 @@ func takeOverAt(t *testing.T, seed uint64, k int, fault error, scenarios ...*sce
 // all flushed ones, and every commit that was sent.
 //
 //weir:race-full-only
+//weir:extra
 func TestTakeoverAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	for _, fault := range []error{vfstest.ErrPowerLost, syscall.ENOSPC} {
@@ -88,6 +89,7 @@ func TestNeighboursTakeoverAtEveryOperation(t *testing.T) {
 // writes.
 //
 //weir:race-full-only
+//weir:extra
 func TestMoveTakeoverAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	k := firstOf(t, 7)

@@ -207,6 +207,7 @@ func TestMoveUnderWrites(t *testing.T) {
 // (G21).
 //
 //weir:race-full-only
+//weir:extra
 func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

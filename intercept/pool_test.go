@@ -234,6 +234,7 @@ func TestFlushFindsLittle(t *testing.T) {
 // them.
 //
 //weir:race-full-only
+//weir:extra
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

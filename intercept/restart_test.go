@@ -34,6 +34,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 // The same sequence with a failure of each sync of one kind of file. Sampling all operations hits few of these syncs.
 //
 //weir:race-full-only
+//weir:extra
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	for _, prefix := range []string{"checkpoint", "log-", "shadow-", "base-", "redo-"} {
 		for _, local := range []bool{false, true} {

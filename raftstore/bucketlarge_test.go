@@ -9,6 +9,8 @@ import (
 
 // TestBucketLargeEpoch sends one epoch, like a merged one, whose packs exceed the limit of the upload backlog. The packs wait for their
 // commit, not for the bucket, so refusing them would block forever.
+//
+//weir:extra
 func TestBucketLargeEpoch(t *testing.T) {
 	t.Parallel()
 	c := startBucketCluster(t, 1, buckettest.New(), func(b *Bucket) { b.LocalMax = 4 << 20 })

@@ -39,6 +39,8 @@ func (c *testCluster) thinned(group ident.GroupID, points int) {
 }
 
 // TestNodeGetsAllKeptPoints starts an empty node when some points are deleted, some have no wire packs, and the newest still has them.
+//
+//weir:extra
 func TestNodeGetsAllKeptPoints(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ joins, snapshot bool }{{false, false}, {false, true}, {true, false}, {true, true}} {

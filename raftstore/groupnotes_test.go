@@ -14,6 +14,8 @@ import (
 
 // TestRecoverForgetsNothing recovers a single node whose group has a retention rule, a quota and a name assigned later. All are restored,
 // with or without the Raft directory. If they were never recorded, as with an older build, every point is kept.
+//
+//weir:extra
 func TestRecoverForgetsNothing(t *testing.T) {
 	const quota, points = 1 << 40, 35
 	rule := meta.Rule{Last: 500, Daily: 7}

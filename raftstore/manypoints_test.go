@@ -70,6 +70,8 @@ func TestEveryListHasALimit(t *testing.T) {
 
 // A node with very many points of 256 volumes lists, opens and deletes them, restarts, and applies a shorter retention rule. No response
 // exceeds 1 MiB.
+//
+//weir:extra
 func TestManyPoints(t *testing.T) {
 	c := startRealCluster(t, 1)
 	g, points := c.gateway(), *pointsFlag

@@ -118,6 +118,8 @@ func (c *testCluster) placement() map[ident.GroupID][]string {
 
 // TestRebalance adds a fifth node to four that hold sixteen groups, and removes another. Only groups that the new node wins or the removed
 // node had are moved, and only that replica changes.
+//
+//weir:extra
 func TestRebalance(t *testing.T) {
 	c := startRealCluster(t, 4)
 	const groups = 16

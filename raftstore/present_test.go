@@ -32,6 +32,8 @@ func (l *listing) SetDisks(specs []replica.DiskSpec) {
 
 // A node replays the addition of a disk and, hundreds of entries later, its detachment, after losing its Raft directory or after being
 // down. It must never write to that disk, on which a guest may be running.
+//
+//weir:extra
 func TestDisksOfThePast(t *testing.T) {
 	c := startCluster(t, 3)
 	g := c.gateway()

@@ -215,6 +215,8 @@ func TestLostAgreement(t *testing.T) {
 
 // A single node repeatedly loses its index while it ingests points and uploads them. All points are recovered from its packs, by
 // the command or when the node starts.
+//
+//weir:extra
 func TestLostIndexWithBucket(t *testing.T) {
 	c := startBucketCluster(t, 1, buckettest.New(), func(b *Bucket) { b.LiftAfter = 50 * time.Millisecond })
 	w := newWriter(t, c.gateway(), 1<<20, testenv.Seed(t))

@@ -323,6 +323,7 @@ func recoveryJobs() (jobs []recoveryJob) {
 // or a switch to a bucket. Every snapshot must keep all undamaged blocks, and replication must continue.
 //
 //weir:no-race
+//weir:extra
 func TestRecoveryDamageSweep(t *testing.T) {
 	seed, sectors := testenv.Seed(t), installBadSectors(t)
 	var counts damagetest.Counts

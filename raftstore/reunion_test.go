@@ -10,6 +10,8 @@ import (
 
 // TestAllNodesMoveAtOnce restarts all nodes at new addresses, each knowing at most one other's new address. They find each other, keep all
 // points, and need no hints on the next start.
+//
+//weir:extra
 func TestAllNodesMoveAtOnce(t *testing.T) {
 	for name, told := range map[string]map[string]string{
 		"in a ring":    {"n1": "n2", "n2": "n3", "n3": "n1"},

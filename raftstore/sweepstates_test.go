@@ -43,7 +43,7 @@ func sweepJobs(sizes []int, parts ...string) (jobs []sweepJob) {
 	return jobs
 }
 
-// runSweep runs a seeded sample of at most limit jobs, or one in the quick tier. run receives the case's seed.
+// runSweep runs a seeded sample of at most limit jobs, or one with -short. run receives the case's seed.
 func runSweep(t *testing.T, jobs []sweepJob, limit int, run func(*testing.T, sweepJob, uint64) *sweepCase) {
 	seed := testenv.Seed(t)
 	rand.New(rand.NewPCG(seed, 1)).Shuffle(len(jobs), func(i, j int) { jobs[i], jobs[j] = jobs[j], jobs[i] })

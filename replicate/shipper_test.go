@@ -350,6 +350,7 @@ func scribble(t *testing.T, rnd *rand.Rand, v target.Device, writes int) {
 }
 
 //weir:race-full-only
+//weir:extra
 func TestShipperFollows(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -596,6 +597,7 @@ func TestRefusedMakesRoom(t *testing.T) {
 // A long epoch completes over a link that keeps breaking, because each session sends only the packs that are still missing.
 //
 //weir:race-full-only
+//weir:extra
 func TestBrokenEpochGoesOn(t *testing.T) {
 	const packs = 6 // of maximum size; each session transfers one
 	r := newRig(t)

@@ -27,6 +27,7 @@ func (s *store) state() (putBack func()) {
 // writing, and the provider gets their content again.
 //
 //weir:race-full-only
+//weir:extra
 func TestProviderGoesBack(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

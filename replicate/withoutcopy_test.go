@@ -273,6 +273,7 @@ func TestWithoutCopyRandom(t *testing.T) {
 // Damage to any file is refused at the start or repaired by rounds. It never yields wrong content, not even zeroes.
 //
 //weir:race-full-only
+//weir:extra
 func TestWithoutCopyDamageSweep(t *testing.T) {
 	states := map[string]func(*vmRig){
 		"committed": func(r *vmRig) { r.settle() },

@@ -106,6 +106,7 @@ func TestPasswords(t *testing.T) {
 }
 
 //weir:race-full-only
+//weir:extra
 func TestSessionsEnd(t *testing.T) {
 	for name, tc := range map[string]struct {
 		do   func(g *Gate, c *clock, cookie string) error

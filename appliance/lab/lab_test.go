@@ -24,6 +24,8 @@ func few() (list []scene) {
 }
 
 // TestSamples plays the scenes twice. The samples and the model trained on them must be identical.
+//
+//weir:extra
 func TestSamples(t *testing.T) {
 	var first []byte
 	for range 2 {
@@ -45,6 +47,8 @@ func TestSamples(t *testing.T) {
 
 // TestJudge encodes a workload with the shipped model and with an oracle that tries everything. The sizes are deterministic: the model must
 // stay close to the oracle, and well below a rule that does not search for copies.
+//
+//weir:extra
 func TestJudge(t *testing.T) {
 	e := &Evaluation{Scenes: map[string][2]int64{}}
 	plan := e.plan(engine.Shipped())

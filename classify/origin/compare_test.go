@@ -24,6 +24,8 @@ func changedRanges(a, b []byte) []ClassedRange {
 }
 
 // TestCompare makes known changes to a file system and checks that they are reported.
+//
+//weir:extra
 func TestCompare(t *testing.T) {
 	for _, m := range []made{systems[0], systems[4], systems[6]} {
 		t.Run(m.name, func(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 )
 
 // TestContentAgainstKernel reads files as the kernel (NTFS: ntfs-3g) wrote them, and lists their directories.
+//
+//weir:extra
 func TestContentAgainstKernel(t *testing.T) {
 	for _, m := range systems {
 		t.Run(m.name, func(t *testing.T) {

@@ -11,6 +11,8 @@ import (
 
 // TestTreeOverLVM reads file systems in a logical volume of two pieces. Every path, inode, size and byte must match a walk of the mounted
 // file system, and disk offsets must map to the right files.
+//
+//weir:extra
 func TestTreeOverLVM(t *testing.T) {
 	for _, m := range systems {
 		if m.name != "ext4" && m.name != "xfs" {

@@ -42,6 +42,8 @@ func (m made) image(t testing.TB) string {
 
 // TestTreeAgainstKernel fills file systems through the kernel (NTFS through ntfs-3g) and compares a Tree with a walk: every path, inode and
 // size, and each file's bytes as read from the image by its runs.
+//
+//weir:extra
 func TestTreeAgainstKernel(t *testing.T) {
 	for _, m := range systems {
 		t.Run(m.name, func(t *testing.T) {

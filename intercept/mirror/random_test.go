@@ -224,6 +224,7 @@ func (r *rig) aloneAfterBreak() (stop func()) {
 // roles are switched. After each resync the copies are equal.
 //
 //weir:race-full-only
+//weir:extra
 func TestRandomOperationsAndFaults(t *testing.T) {
 	seeds := 60
 	if testing.Short() {
@@ -314,6 +315,7 @@ func randomFaults(t *testing.T, seed uint64) {
 // resync makes the copies equal.
 //
 //weir:race-full-only
+//weir:extra
 func TestResyncCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	stride := 1

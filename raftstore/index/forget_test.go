@@ -87,6 +87,7 @@ func fullMemtable(tb testing.TB, db *DB) {
 // The number of key comparisons per epoch is the same after thousands of forgotten points as at the start, even if an old point is kept.
 //
 //weir:race-full-only
+//weir:extra
 func TestForgetLooksAtAsManyKeys(t *testing.T) {
 	t.Run("all go", func(t *testing.T) { countKeys(t, 0) })
 	t.Run("one stays", func(t *testing.T) { countKeys(t, 3) })

@@ -56,6 +56,8 @@ func told(t *testing.T, b manifest.Bucket, g ident.GroupID, ring *keys.Ring) (st
 
 // TestPast writes a group's manifest repeatedly while each bucket call fails in turn. A read always returns the last complete manifest, or
 // the one whose final step failed.
+//
+//weir:extra
 func TestPast(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		mem := buckettest.New()

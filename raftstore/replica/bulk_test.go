@@ -213,8 +213,10 @@ func TestBulkOverGrownTail(t *testing.T) {
 	n.check(second)
 }
 
-// TestBulkCrash loses power before each operation, or every fourth in the quick tier, while bulk packs are stored, linked, replaced and
+// TestBulkCrash loses power before each operation, or every fourth with -short, while bulk packs are stored, linked, replaced and
 // recompressed.
+//
+//weir:extra
 func TestBulkCrash(t *testing.T) {
 	seed := testenv.Seed(t)
 	src, v := bulkSource(t, seed)

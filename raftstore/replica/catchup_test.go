@@ -266,6 +266,8 @@ func TestCopyOfAnyHistory(t *testing.T) {
 }
 
 // Copying a later point compares only the ranges that changed.
+//
+//weir:extra
 func TestCopyCostsWhatChanged(t *testing.T) {
 	src := newSource(t, 7)
 	v := src.addVolume(32 << 20)

@@ -27,6 +27,8 @@ func (r roomy) GetDiskUsage(string) (vfs.DiskUsage, error) {
 }
 
 // A large point keeps its light compression while there is enough space. It is recompressed if space is short or a group has a quota.
+//
+//weir:extra
 func TestRepackOnlyForSpace(t *testing.T) {
 	for _, c := range []struct {
 		what            string

@@ -52,6 +52,8 @@ func (n *node) framesOfType(want uint8) (count int) {
 
 // TestHurry stores a large point with fast compression. It reads the same before and after recompression, which a restart and an index
 // rebuild still know to be pending. Afterwards it is smaller, also in its group's accounting.
+//
+//weir:extra
 func TestHurry(t *testing.T) {
 	src := newSource(t, 1)
 	src.addVolume(6<<20+512).write(700, src.words(5<<20))

@@ -191,6 +191,8 @@ func TestScrubRepairsRangesThatShareABlock(t *testing.T) {
 }
 
 // Each write of a repair waits for the point that is being ingested. With one write per range, a scrub of a busy node takes minutes.
+//
+//weir:extra
 func TestScrubRepairsScatteredBlocksInBatches(t *testing.T) {
 	const blocks = 600
 	src := newSource(t, 39)

@@ -163,6 +163,8 @@ func (n *node) readable(points []*sourcePoint) map[ident.Point]bool {
 
 // Each file with shared content or references is damaged in several ways. A scrub reports exactly the points that cannot be read, in
 // both groups. After their repair, the packs suffice for a rebuild.
+//
+//weir:extra
 func TestSharedDamageSweep(t *testing.T) {
 	n, first, points := withDuplicates(t, vfs.NewMem())
 	points = append(points, first.points...)

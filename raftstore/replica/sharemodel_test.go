@@ -215,6 +215,8 @@ func (m *shareModel) loseReferenceFiles() {
 
 // TestSharingModel ingests duplicates into three groups, and at random deduplicates, deletes points and groups, compacts, restarts, and
 // loses the index or the reference files. Every retained point always equals its plain image. Some seeds also deduplicate concurrently.
+//
+//weir:extra
 func TestSharingModel(t *testing.T) {
 	for i := range *shareSeeds {
 		seed := testenv.Seed(t) + i
@@ -271,6 +273,8 @@ func (p *pool) uploadAll(n *node) {
 
 // TestBucketSharingModel uploads duplicates of three groups, deletes points and groups, rewrites and deletes objects, and recovers the
 // node from the bucket alone.
+//
+//weir:extra
 func TestBucketSharingModel(t *testing.T) {
 	for i := range *shareSeeds / 2 {
 		seed := testenv.Seed(t) + i

@@ -49,6 +49,7 @@ func (m *meter) count(p []byte, _ int64) error {
 // All sessions together stay within the total memory limit without errors. Each waits only for its own commands.
 //
 //weir:race-full-only
+//weir:extra
 func TestMemoryOfAllSessions(t *testing.T) {
 	const sessions = 4
 	dev := newHooked(64 * mib)

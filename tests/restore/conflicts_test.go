@@ -48,6 +48,7 @@ func (s *site) remove() {
 	}
 }
 
+//weir:extra
 func TestMachineIsNotRemovedDuringItsRestore(t *testing.T) {
 	s := startSeesaw(t)
 	s.interrupt("half-written", func() {

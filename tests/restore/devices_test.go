@@ -16,6 +16,8 @@ import (
 )
 
 // TestDisksOfAServer has a server with /srv on its second disk. It gets files by the server's paths, and restores to right and wrong devices.
+//
+//weir:extra
 func TestDisksOfAServer(t *testing.T) {
 	testenv.Need(t, "sfdisk", "wipefs", "mkfs.ext4")
 	s, dir := startSite(t), t.TempDir()

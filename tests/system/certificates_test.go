@@ -91,6 +91,8 @@ func (e enrolled) servesAlone(reason string) {
 }
 
 // Certificates are renewed at half their lifetime while the cluster runs, and after expiry if everything was switched off.
+//
+//weir:extra
 func TestCertificatesRenewThemselves(t *testing.T) {
 	const day = 24 * time.Hour
 	ctx := testContext(t, 4*time.Minute)

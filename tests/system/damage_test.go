@@ -183,6 +183,8 @@ func TestDamagedBase(t *testing.T) {
 }
 
 // A host writes to a block that is damaged on the gateway. The standby disk gets the right content, and so does the gateway after a revert (guarantee G9).
+//
+//weir:extra
 func TestWriteToADamagedBase(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	disk := filepath.Join(t.TempDir(), "standby.raw")

@@ -149,6 +149,8 @@ func TestFullDiskOfBase(t *testing.T) {
 }
 
 // Another program fills the disk before the log has allocated its segments. Writes wait, fail, and resume when the space is freed.
+//
+//weir:extra
 func TestFullDiskOfLog(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, testContext(t, time.Minute))

@@ -14,6 +14,8 @@ import (
 
 // TestEnterByToken creates a cluster and joins two nodes and a gateway by token, each in a different way from the guide, without copying
 // certificates. The cluster must then commit points and refuse a used token.
+//
+//weir:extra
 func TestEnterByToken(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	c := &cluster{nodes: map[string]*harness.Daemon{}, dir: t.TempDir()}

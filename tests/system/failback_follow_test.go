@@ -93,6 +93,8 @@ func TestFailbackFollows(t *testing.T) {
 }
 
 // TestFailbackIsStopped cancels a failback, then fails back from a gateway that no longer runs.
+//
+//weir:extra
 func TestFailbackIsStopped(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:64M")

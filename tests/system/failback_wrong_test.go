@@ -14,6 +14,8 @@ import (
 )
 
 // TestWrongHolder asks to fail back from a gateway that has a different group. That gateway's hosts must not be disturbed.
+//
+//weir:extra
 func TestWrongHolder(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s := startSite(t, ctx, "--volume", "v:16M")

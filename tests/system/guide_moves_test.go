@@ -122,6 +122,8 @@ func TestGuideMoveAndBack(t *testing.T) {
 
 // TestFailoverUnderAWriter forces a failover while a host writes in mode sync: every acknowledged write is on the disk. Volumes without
 // a disk are refused first, and a node that is killed meanwhile finishes with the same command.
+//
+//weir:extra
 func TestFailoverUnderAWriter(t *testing.T) {
 	testenv.Need(t, "qemu-img")
 	ctx := testContext(t, 3*time.Minute)

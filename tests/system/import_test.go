@@ -139,6 +139,8 @@ func sameContent(t *testing.T, d *harness.Daemon, volume, image string) {
 
 // An import resumes after its connection breaks. One that is cancelled, or whose gateway is killed, leaves nothing behind. The volume
 // appears only when it is complete.
+//
+//weir:extra
 func TestImportIsCutOff(t *testing.T) {
 	testenv.Need(t, "nbdkit")
 	ctx := testContext(t, 4*time.Minute)

@@ -52,6 +52,8 @@ func (s *site) startGateway(t *testing.T, ctx context.Context, name string, flag
 // TestInstantCutover cuts a volume over to a clone at the provider while a host keeps writing. The clone is written to before its
 // disk is filled. An attempt that cannot serve the clone leaves nothing behind. Finally QEMU switches to the plain disk during
 // writes, and the clone is deleted.
+//
+//weir:extra
 func TestInstantCutover(t *testing.T) {
 	testenv.Need(t, "qemu-io", "qemu-system-x86_64")
 	ctx := testContext(t, 4*time.Minute)

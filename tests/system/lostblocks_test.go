@@ -42,6 +42,8 @@ func destageAll(t *testing.T, ctx context.Context, d *harness.Daemon, content []
 }
 
 // A block that is lost before it is replicated costs only that block. No reader gets the older content that the provider has (G9).
+//
+//weir:extra
 func TestLostBlockIsReplicatedAsLost(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	disk := filepath.Join(t.TempDir(), "standby.raw")

@@ -15,6 +15,8 @@ import (
 )
 
 // Suspect points are shown at both sites, also while the rounds fail, and the printed command lists them.
+//
+//weir:extra
 func TestBothSitesShowSuspectPoints(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	s, m := startRoundSite(t, ctx), newSimulatedMachine("first", 2<<20)

@@ -93,6 +93,8 @@ func diskSays(ctx context.Context, d *harness.Daemon, id, words string) error {
 }
 
 // Clones served by a node enforce the volume's access rules: after an instant cutover, after a rule change, and when the gateway is gone.
+//
+//weir:extra
 func TestClonesAtANodeFollowTheRules(t *testing.T) {
 	testenv.Need(t, "nbdinfo", "iscsi-inq")
 	ctx := testContext(t, 3*time.Minute)
@@ -183,6 +185,8 @@ func servedBy(t *testing.T, ctx context.Context, node *harness.Daemon, clone str
 }
 
 // TestFilesAreTheOwners starts each role with umask 000, and checks the permissions of every file that it creates.
+//
+//weir:extra
 func TestFilesAreTheOwners(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	root, other := t.TempDir(), t.TempDir()

@@ -94,6 +94,8 @@ func (m *pairMember) flip(pattern string, content []byte) {
 }
 
 // After a loss of power, the gateway that starts first has lost its groups. It wins the vote, and hands the role back.
+//
+//weir:extra
 func TestPairKeepsTheOnlyCompleteCopy(t *testing.T) {
 	r := newOperationRig(t)
 	if r == nil {

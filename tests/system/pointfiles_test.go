@@ -15,6 +15,8 @@ import (
 )
 
 // Files on a host's ext4 are listed and restored from a point after they were overwritten on the volume.
+//
+//weir:extra
 func TestPointFiles(t *testing.T) {
 	testenv.Need(t, "mkfs.ext4", "tar")
 	ctx := testContext(t, 3*time.Minute)

@@ -144,6 +144,8 @@ func TestLargeVMGetsNoLocalCopy(t *testing.T) {
 }
 
 // The rounds of an idle VM start no backup and store nothing, but keep its recovery point current.
+//
+//weir:extra
 func TestIdleVM(t *testing.T) {
 	p := newProtectedVM(t, testContext(t, 5*time.Minute), vmtest.Options{Size: 16 << 20, UEFI: true})
 	p.write(3)

@@ -181,6 +181,8 @@ func (p *protectedVM) stopAndCheckSource() {
 }
 
 // TestProtectVM takes a libvirt VM through its first copy and one more round, and stops its protection.
+//
+//weir:extra
 func TestProtectVM(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	p := newProtectedVM(t, ctx, vmtest.Options{Libvirt: virttest.Start(t), Size: 16 << 20})

@@ -413,6 +413,8 @@ func TestDiskRemovedInARound(t *testing.T) {
 
 // A machine is cut over with its last write, is protected in the other direction without a full transfer, and is failed over in the
 // middle of a round.
+//
+//weir:extra
 func TestProtectedMachineMoves(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	s, m := startRoundSite(t, ctx), newSimulatedMachine("first", 2<<20)

@@ -13,6 +13,8 @@ import (
 )
 
 // TestReusedNameDoesNotHideALockedPoint gives the names of a locked point to new content in another group.
+//
+//weir:extra
 func TestReusedNameDoesNotHideALockedPoint(t *testing.T) {
 	s := startLockSite(t)
 	node, image := s.nodes["p1"], filepath.Join(t.TempDir(), "web.img")

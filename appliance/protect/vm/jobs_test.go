@@ -21,6 +21,7 @@ import (
 // oneStepPerJob makes a comparison of a disk take four jobs.
 var oneStepPerJob = pace{overrun: time.Hour, step: stepMax / 4}
 
+//weir:extra
 func TestRoundOfSeveralJobs(t *testing.T) {
 	r := newRig(t, vmtest.Options{Formats: []string{"raw"}})
 	r.source.pace = oneStepPerJob

@@ -181,6 +181,8 @@ func TestUnknownFlags(t *testing.T) {
 
 // TestSpoolShrinks copies an image whose second half comes first in its file. The spool and the copy together never need the space of
 // two copies, and freed chunks can still be read.
+//
+//weir:extra
 func TestSpoolShrinks(t *testing.T) {
 	const size = 96 << 20
 	s := newSample(t)

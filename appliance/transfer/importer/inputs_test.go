@@ -26,6 +26,7 @@ func runInputCases(t *testing.T, prelude string, cases []inputCase) {
 	}
 }
 
+//weir:extra
 func TestListedChecksumsAreVerified(t *testing.T) {
 	const prelude = `qemu-img convert -O qcow2 disk.img d.qcow2; echo '<Envelope/>' >vm.ovf
 		manifest() { printf '%s(%s)= %s\r\n' $1 $2 $($3 <$2 | cut -d' ' -f1) >vm.mf; }`
@@ -49,6 +50,7 @@ func TestListedChecksumsAreVerified(t *testing.T) {
 		inputCase{"truncated digest", "echo 'SHA256(d.qcow2)= 12ab' >vm.mf; tar -cf x vm.mf d.qcow2", "does not match its checksum"}))
 }
 
+//weir:extra
 func TestPaddingAfterCompressedStreams(t *testing.T) {
 	cases := []inputCase{
 		{"gzip with one zero", "gzip -1c disk.img >x; truncate -s +1 x", ""},

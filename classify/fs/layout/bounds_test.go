@@ -52,6 +52,8 @@ func (v *countedView) ReadAt(p []byte, off int64) error {
 }
 
 // TestLayersThatHoldThemselves probes a recursive volume that would take eight million probes without a limit.
+//
+//weir:extra
 func TestLayersThatHoldThemselves(t *testing.T) {
 	b := selfHolding(200)
 	if _, err := Find(&countedView{bytesView(b), 64 * maxLayers}, int64(len(b)), false, nil); err != nil {

@@ -84,6 +84,8 @@ func noise(n int) []byte {
 }
 
 // Destroying the unused ranges harms nothing that the file system's checker or driver needs. A deleted file's blocks count as unused.
+//
+//weir:extra
 func TestUnusedCanBeDestroyed(t *testing.T) {
 	old := maker{"ext4", "e2fsprogs", 96 << 20, "mkfs.ext3 -q -F -b 1024", "e2fsck -fn"}
 	apart := maker{"ext4", "e2fsprogs", 96 << 20, "mkfs.ext4 -q -F -b 1024 -O ^flex_bg,^resize_inode,meta_bg", "e2fsck -fn"}
