@@ -76,6 +76,7 @@ func TestFailbackFigures(t *testing.T) {
 	compressed, err := os.Stat(changes + ".zst")
 	s.must(err)
 
+	var smaller int64 // bytes on the link for the previous disk
 	for _, disk := range []struct {
 		name       string
 		size, data int64
@@ -101,6 +102,10 @@ func TestFailbackFigures(t *testing.T) {
 		if sent < compressed.Size()/2 || sent > aim {
 			t.Error("the link has carried too much, or was bypassed")
 		}
+		if smaller > 0 && sent-smaller > disk.data/1024 { // half of the disk's hashes
+			t.Errorf("the same changes took %d bytes more on the larger disk", sent-smaller)
+		}
+		smaller = sent
 		v.expectHome()
 	}
 }
