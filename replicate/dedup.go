@@ -265,7 +265,7 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 	}
 	defer b.stages.Await()()
 	q, got := make([]leaf.Leaf, len(wanted)), make([]pack.Location, len(wanted))
-	at := blockQuery{volume: b.change.Volume, blocks: make([]int64, len(wanted)), point: b.expected}
+	at := BlockQuery{volume: b.change.Volume, blocks: make([]int64, len(wanted)), point: b.expected}
 	for i, w := range wanted {
 		q[i], at.blocks[i] = leaves[w], blocks[w]
 	}
@@ -273,8 +273,8 @@ func (b volumeDedup) find(ctx context.Context, blocks []int64, leaves []leaf.Lea
 	err := timed(ctx, b.stages, func(ctx context.Context) (err error) {
 		limited, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
-		if finder, ok := b.lender.(blockFinder); ok {
-			loan, err = finder.findAt(limited, b.group, b.term, at, q, got)
+		if finder, ok := b.lender.(BlockFinder); ok {
+			loan, err = finder.FindAt(limited, b.group, b.term, at, q, got)
 		} else {
 			loan, err = b.lender.Find(limited, b.group, b.term, q, got)
 		}

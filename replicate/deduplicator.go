@@ -39,19 +39,20 @@ func (r *Remote) Find(ctx context.Context, group ident.GroupID, term uint64, lea
 	return r.find(ctx, &rpc.FindRequest{Group: group.UUID[:], Term: term}, leaves, locations)
 }
 
-// blockQuery gives the positions of the leaves in a query. The provider looks at those positions in its seeds, or in a point of the group.
-type blockQuery struct {
+// BlockQuery gives the positions of the leaves in a query. The provider looks at those positions in its seeds, or in a point of the group.
+type BlockQuery struct {
 	volume ident.VolumeID
 	blocks []int64 // ascending
 	point  uint64  // its number, or 0
 }
 
-// blockFinder is implemented by a Deduplicator that can use the positions of leaves.
-type blockFinder interface {
-	findAt(ctx context.Context, group ident.GroupID, term uint64, at blockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error)
+// BlockFinder is implemented by a Deduplicator that can use the positions of leaves.
+type BlockFinder interface {
+	FindAt(ctx context.Context, group ident.GroupID, term uint64, at BlockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error)
 }
 
-func (r *Remote) findAt(ctx context.Context, group ident.GroupID, term uint64, at blockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
+// FindAt implements BlockFinder.
+func (r *Remote) FindAt(ctx context.Context, group ident.GroupID, term uint64, at BlockQuery, leaves []leaf.Leaf, locations []pack.Location) (DedupChallenge, error) {
 	q := &rpc.FindRequest{Group: group.UUID[:], Term: term, Point: at.point, Volume: at.volume.UUID[:]}
 	var previous int64
 	for _, b := range at.blocks {

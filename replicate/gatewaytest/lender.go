@@ -11,6 +11,7 @@ type tappedLender struct {
 // remote holds the optional interfaces of a replicate.Remote.
 type remote interface {
 	replicate.Deduplicator
+	replicate.BlockFinder
 	replicate.Resyncer
 }
 

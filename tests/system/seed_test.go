@@ -28,6 +28,7 @@ func TestFailbackFromACarriedImage(t *testing.T) {
 	web.write(s.standby, web.model, 4<<20, textBlocks("carried"))
 	s.weir(s.standby.Daemon, "snapshot", "create", "web-vda@carried")
 	s.weir(s.node, "snapshot", "export", "web-vda@latest", carried)
+	s.expectEqual(carried, web.model)
 	web.write(s.standby, web.model, 4<<20+32<<10, textBlocks("later"))
 	s.weir(s.home.Daemon, "seed", "add", carried)
 

@@ -249,10 +249,10 @@ func (s *Service) PutBorrowed(ctx context.Context, r *rpc.PutBorrowedRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if pack.Sum(b) != id {
+	reply, err := s.packs.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
+	if err != nil && pack.Sum(b) != id { // PutPack checks the ID, and hashing is most of the work
 		return nil, fmt.Errorf("%w: the deduplicated blocks of pack %s do not match the gateway's data", rpc.ErrMissing, id)
 	}
-	reply, err := s.packs.PutPack(ctx, &rpc.PutPackRequest{Group: group, Term: r.GetTerm(), ID: id, Data: b})
 	return &rpc.PutBorrowedReply{Nodes: reply.GetNodes()}, err
 }
 
