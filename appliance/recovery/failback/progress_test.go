@@ -8,7 +8,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-//weir:extra
+//weir:full-only
 func TestLastRoundThatOutlastsThePatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSites(t, nil)
