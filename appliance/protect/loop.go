@@ -84,7 +84,12 @@ type schedule struct {
 	pause    string        // in the latest orders
 	compare  bool          // likewise
 	quiesced bool          // the machine may be stopped
+
+	compareAt time.Time // when a background check is due; zero once a round has begun it
 }
+
+// compareDelay lets a restored machine boot, and its first point reach the provider, before a background check competes with them.
+const compareDelay = 15 * time.Second
 
 // idleWait is the wait while only new orders can lead to a step.
 const idleWait = time.Hour
@@ -99,10 +104,9 @@ func (l *loop) run(ctx context.Context) error {
 		if orders.Pause != s.pause { // neither a pause nor its end waits for the retry of an earlier step
 			s.pause, s.retryAt = orders.Pause, time.Time{}
 		}
-		if orders.Compare && !s.compare {
-			s.began = time.Time{}
+		if orders.Compare != s.compare {
+			s.compare, s.compareAt = orders.Compare, time.Now().Add(compareDelay)
 		}
-		s.compare = orders.Compare
 		step, due := l.next(&s, orders)
 		if wait := time.Until(due); wait > 0 {
 			select {
@@ -145,6 +149,9 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 	q, _ := l.Source.(Quiescer)
 	round := func(ctx context.Context) error {
 		s.began, s.tried = time.Now(), orders.Request
+		if orders.Request == "" {
+			s.compareAt = time.Time{}
+		}
 		if orders.Quiesce && q != nil {
 			s.quiesced = true // a failed Quiesce may have had an effect
 			if err := q.Quiesce(ctx); err != nil {
@@ -179,7 +186,11 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 	case orders.Quiesce:
 		return nil, time.Now().Add(idleWait)
 	}
-	return round, cmp.Or(s.retryAt, nextRound(l.Machine, s.began, interval(orders)))
+	due = nextRound(l.Machine, s.began, interval(orders))
+	if s.compare && !s.compareAt.IsZero() && s.compareAt.Before(due) {
+		due = s.compareAt
+	}
+	return round, cmp.Or(s.retryAt, due)
 }
 
 // nextRound returns when the round after the one that began then is due. Each machine has its own phase within the interval, so that

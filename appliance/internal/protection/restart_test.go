@@ -12,12 +12,13 @@ import (
 
 func TestComparisonAfterARestore(t *testing.T) {
 	cases{
-		"it follows the first point at once": func(r *rig) {
+		"it follows the first point before the interval ends": func(r *rig) {
 			s := newBlindSource()
 			s.change(1, diskBytes-1)
 			r.must(r.compareSoon())
 			r.expect(r.begun().Checks[1].Range.Len == 0, "the first point waits for a check")
 			r.run(s, false)
+			time.Sleep(16 * time.Second)
 			r.equals(s)
 			r.expect(len(r.Suspect()) == 1 && !r.checks.Load().comparingSoon(), "the difference is not reported")
 		},

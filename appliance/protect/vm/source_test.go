@@ -248,6 +248,13 @@ func TestFaultsDuringRound(t *testing.T) {
 		t.Log("the VM starts while its images are read")
 		r.Tool("qemu-io", "-c", "write -P 7 0 4k", r.Images[0])
 		r.during = r.Start
+		r.round("hda")
+		r.checkCopies()
+
+		t.Log("it also writes before it has bitmaps")
+		r.write(0, 0, 4096, 8)
+		r.Stop()
+		r.during = func() { r.Start(); r.write(0, 0, 4096, 9); r.write(1, 0, 4096, 9) }
 		r.fails("was started")
 		r.round("hda", "hdb")
 		r.checkNoBackup()

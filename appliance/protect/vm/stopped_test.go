@@ -137,6 +137,8 @@ func TestUnusualDisks(t *testing.T) {
 	r.round(copied...)
 	r.Start()
 	r.Libvirt.Virsh(t, "pool-destroy", "data")
+	r.round()
+	r.since = "" // the disks are also read through the running QEMU
 	r.round(copied...)
 	r.round()
 	if slices.ContainsFunc(copied[1:], func(name string) bool { return r.copies[name][0] != 7 }) {

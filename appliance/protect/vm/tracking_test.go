@@ -126,7 +126,7 @@ func TestLegacyBitmapsAreRemoved(t *testing.T) {
 		t.Errorf("warnings %q", r.machine.Warnings)
 	}
 	r.Start()
-	r.round("hda")
+	r.round()
 	r.Stop()
 	want(1)
 }
