@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	trackedBytes = 16 << 20     // of each disk
+	trackedBytes = 24 << 20     // of each disk
 	unsampled    = 9<<20 + 8192 // a block that no restore compares unless it has changed
 )
 
@@ -189,8 +189,6 @@ func TestRestoreReadsOnlyChanges(t *testing.T) {
 	s.wantNewest("good")
 
 	// The restore misses this write, and the comparison must report it.
-	s.write(unsampled - 256<<10) // its last block is in the same chunk
-	s.weir("snapshot", "create", "web-hda@neighbour")
 	s.writeUntracked(unsampled)
 	s.restore(api.MachineRestore{Start: true}, "")
 	s.await("the missed block is reported", func(p api.Protection) bool { return len(p.Suspect) > 0 && len(p.Warnings) > 0 })
@@ -227,6 +225,11 @@ func TestRestoreWithoutProof(t *testing.T) {
 		}},
 		{name: "a wiped partition table", rereads: true, change: func() {
 			s.writeUntracked(0)
+			s.writeUntracked(unsampled)
+		}},
+		{name: "a write in the same chunk as a change", rereads: true, change: func() {
+			s.write(unsampled - 256<<10)
+			s.weir("snapshot", "create", "web-hda@neighbour")
 			s.writeUntracked(unsampled)
 		}},
 		{name: "--compare-first", reason: "--compare-first", in: api.MachineRestore{CompareFirst: true}, rereads: true, change: func() { s.writeUntracked(unsampled) }},

@@ -23,8 +23,8 @@ func TestFirstPointAfterAFailbackReadsOnlyChanges(t *testing.T) {
 	s.weir(s.node, "failover", "--plan", "shop", "--force")
 	s.awaitProtected(s.standby, v.name)
 	v.write(s.standby, v.model, 2<<20, textBlocks("away"))
-	s.failback(s.node, api.StageWaiting, "shop")
-	s.failback(s.home.Daemon, api.StageDone, "shop", "--yes")
+	s.failback(s.node, api.StageWaiting, "web")
+	s.failback(s.home.Daemon, api.StageDone, "web", "--yes")
 	v.expectHome()
 
 	// Only the comparison that follows an incremental first round ends with this event.
