@@ -122,7 +122,7 @@ func (d *Disk) needs() []uint64 {
 	switch {
 	case d.side == nil:
 		return nil
-	case d.prefill.active:
+	case d.side.isPrefill():
 		return []uint64{d.prefill.holds.Number}
 	case d.side.Phase == phaseApplying:
 		return []uint64{d.side.From.Number, d.side.To.Number}

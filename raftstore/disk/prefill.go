@@ -20,8 +20,11 @@ type ArrivingVolume interface {
 	Arrived(needs ...uint64) (Content, error)
 }
 
-// truncater is a Backing that can return to a size of zero.
-type truncater interface{ truncate() error }
+// prefillable is a Backing that supports a prefill.
+type prefillable interface {
+	truncate() error  // to a size of zero
+	syncStamp() error // makes the stamp durable, which Sync does not
+}
 
 // prefillMargin is the space above the reserve that a prefill leaves free. The node's store may share the file system, and the rest of
 // the first copy matters more.
@@ -29,14 +32,14 @@ const prefillMargin = 4 << 30
 
 // prefill is the state of a prefill.
 type prefill struct {
-	active bool // this process has stored the sidecar of a prefill
+	active bool // this process has begun a prefill
 	failed bool // the disk waits for a complete point
 	holds  mark // the partial point that the file holds
 }
 
 // isPrefill reports whether s, which may be nil, is the sidecar of a prefill.
 func (s *sidecar) isPrefill() bool {
-	return s != nil && s.Phase == phaseApplying && s.From == mark{Known: true} && s.To == mark{}
+	return s != nil && s.Phase == phaseApplying && s.From == mark{Known: true} && !s.To.Known
 }
 
 // followArriving writes the newest partial point to a disk that qualifies for a prefill.
@@ -49,14 +52,14 @@ func (d *Disk) followArriving(ctx context.Context, v Volume) error {
 	if err != nil || to == nil {
 		return err
 	}
-	if err := d.prefillTo(ctx, v, to); err != nil {
+	if err := d.prefillTo(ctx, v, to, min(to.Size(), prefillMargin)); err != nil {
 		return d.giveUpPrefill(err)
 	}
 	return nil
 }
 
 func (d *Disk) mayPrefill() bool {
-	if _, ok := d.backing.b.(truncater); !ok || d.spec.Kind != Raw || d.side != nil || d.prefill.failed {
+	if _, ok := d.backing.b.(prefillable); !ok || d.spec.Kind != Raw || d.side != nil || d.prefill.failed {
 		return false
 	}
 	d.watch.fresh()
@@ -67,7 +70,7 @@ func (d *Disk) mayPrefill() bool {
 // completePrefill brings a prefilled disk to its first point. If that fails, the disk is adopted as if there had been no prefill.
 func (d *Disk) completePrefill(ctx context.Context, v Volume, to Content) error {
 	d.status.set(func(s *Status) { s.State, s.Target = Applying, to.Point() })
-	if err := d.prefillTo(ctx, v, to); err != nil {
+	if err := d.prefillTo(ctx, v, to, 0); err != nil {
 		if err := d.giveUpPrefill(err); err != nil {
 			return err
 		}
@@ -81,17 +84,15 @@ func (d *Disk) completePrefill(ctx context.Context, v Volume, to Content) error 
 	return nil
 }
 
-// prefillTo writes and syncs the blocks in which to differs from the file.
-func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content) (err error) {
+// prefillTo writes and syncs the blocks in which to differs from the file, if that leaves margin bytes above the reserve.
+func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content, margin int64) (err error) {
 	var from Content
 	if d.prefill.active {
-		from, err = v.At(d.prefill.holds.Point)
+		if from, err = v.At(d.prefill.holds.Point); err != nil {
+			return err
+		}
 	} else {
 		d.side, d.prefill.active, d.watch.whole = d.newSidecar(phaseApplying, mark{Known: true}, mark{}), true, true
-		err = d.records.store(d.side)
-	}
-	if err != nil {
-		return err
 	}
 	p, err := d.copier.difference(ctx, v, from, to)
 	switch {
@@ -102,11 +103,23 @@ func (d *Disk) prefillTo(ctx context.Context, v Volume, to Content) (err error) 
 	case to.Size() < d.prefill.holds.Size:
 		return errors.New("the volume has become smaller")
 	}
-	if err := reserve.Measure(d.spec.Place).Check("the disk", p.blocks.Len()*leaf.BlockSize+min(to.Size(), prefillMargin)); err != nil {
+	if err := reserve.Measure(d.spec.Place).Check("the disk", p.blocks.Len()*leaf.BlockSize+margin); err != nil {
 		return err
 	}
 	d.prefill.holds = markOf(to)
-	return d.writePrefill(to, p)
+	if err := d.storePrefill(stamp{}); err != nil {
+		return err
+	}
+	if err := errors.Join(d.writePrefill(to, p), d.backing.b.(prefillable).syncStamp()); err != nil {
+		return err
+	}
+	return d.storePrefill(d.watch.seen)
+}
+
+// storePrefill stores the sidecar of a prefill. Between two writes it has the file's stamp, which reveals a foreign write after a crash.
+func (d *Disk) storePrefill(seen stamp) error {
+	d.side.To = seen.inSidecar(d.spec.Group, false)
+	return d.records.store(d.side)
 }
 
 func (d *Disk) writePrefill(to Content, p *plan) error {
@@ -143,7 +156,7 @@ func (d *Disk) undoPrefill(foreign bool) error {
 		return nil
 	}
 	d.prefill = prefill{failed: d.prefill.failed}
-	b, ok := d.backing.b.(truncater)
+	b, ok := d.backing.b.(prefillable)
 	if ok && !foreign && !d.watch.touched() && !d.backing.moved() && d.side.Disk == d.spec.ID {
 		err := errors.Join(b.truncate(), d.backing.Sync())
 		if d.watch.fresh(); err != nil {

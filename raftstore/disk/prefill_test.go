@@ -29,6 +29,8 @@ func (p *platter) truncate() error {
 	return nil
 }
 
+func (p *platter) syncStamp() error { return nil }
+
 const partBytes = 32 << 10
 
 // addParts adds a point of four parts, each of which is filled with the given byte.
@@ -150,5 +152,27 @@ func TestDetachEmptiesAPrefilledFile(t *testing.T) {
 	content, err := os.ReadFile(r.spec.Place)
 	if side, _ := loadSidecar(vfs.Default, r.records.sidecarPath()); err != nil || len(content) > 0 || side != nil {
 		t.Errorf("%d bytes and the sidecar %+v are left: %v", len(content), side, err)
+	}
+}
+
+// After a crash, the stamp shows whether the file still has the content of the prefill.
+func TestPrefilledFileAfterACrash(t *testing.T) {
+	for _, foreign := range []bool{false, true} {
+		r := newRealDisk(t, Refuse)
+		r.h.addParts(1)
+		arrive(t, r.Disk, r.h)
+		if err := r.disconnect(); err != nil {
+			t.Fatal(err)
+		}
+		r.side, r.prefill = nil, prefill{}
+		last := r.h.addParts(0, 2)
+		if !foreign {
+			r.shows(last)
+			continue
+		}
+		err := errors.Join(os.WriteFile(r.spec.Place, []byte("foreign"), 0o600), r.Follow(t.Context(), r.h))
+		if got, _ := os.ReadFile(r.spec.Place); !errors.Is(err, ErrConflict) || string(got) != "foreign" {
+			t.Errorf("the file was overwritten, or the error is not a conflict: %v", err)
+		}
 	}
 }

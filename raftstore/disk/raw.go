@@ -234,11 +234,14 @@ func (b *file) Grow(size int64) error {
 	return nil
 }
 
-// truncate implements truncater.
+// truncate implements prefillable.
 func (b *file) truncate() error {
 	b.direct.wait()
 	return b.f.Truncate(0)
 }
+
+// syncStamp implements prefillable.
+func (b *file) syncStamp() error { return b.f.Sync() }
 
 func (b *file) Data(r target.Range, f func(target.Range) error) error {
 	size, err := b.Size()

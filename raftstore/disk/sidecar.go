@@ -50,7 +50,7 @@ type sidecar struct {
 	Disk     ident.UUID
 	Group    ident.GroupID
 	Volume   ident.VolumeID
-	From, To mark // for a clean disk, To holds its stamp
+	From, To mark // for a clean disk or a prefill, To holds the stamp
 	Blocks   ranges.Set
 }
 

@@ -67,9 +67,9 @@ func (s stamp) inSidecar(g ident.GroupID, whole bool) mark {
 	return m
 }
 
-// seen returns the stamp that the disk had when it reached the clean state recorded in the sidecar.
+// seen returns the stamp that the disk had when it reached the clean state recorded in the sidecar, or after a step of a prefill.
 func (s *sidecar) seen() (st stamp, whole bool) {
-	if s.Phase != phaseClean {
+	if s.Phase != phaseClean && !s.isPrefill() {
 		return stamp{}, false
 	}
 	return stamp{File: s.To.Number, Size: s.To.Size, Changed: int64(s.To.Point.End)}, s.To.Point.Digest[0] == 1
