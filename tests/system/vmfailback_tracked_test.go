@@ -2,8 +2,8 @@ package system
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,14 +27,14 @@ func TestFirstPointAfterAFailbackReadsOnlyChanges(t *testing.T) {
 	s.failback(s.home.Daemon, api.StageDone, "web", "--yes")
 	v.expectHome()
 
-	// Only the comparison that follows an incremental first round ends with this event.
 	testenv.Until(t, "the disk is compared", func() bool {
 		p, err := client.Do(s.ctx, s.home.Client, calls.GetProtection, calls.OfMachine{Machine: v.name})
 		return err == nil && !p.Compared.IsZero()
 	})
 	v.write(s.home, v.model, 3<<20, textBlocks("home"))
 	s.weir(s.home.Daemon, "snapshot", "create", "web-vda@home")
-	if events := s.weir(s.home.Daemon, "events"); !strings.Contains(events, "and they are equal") {
+	// Only the comparison that follows an incremental first round ends with this event.
+	if events, _ := os.ReadFile(s.home.Spec.Log); !bytes.Contains(events, []byte("and they are equal")) {
 		t.Errorf("the first round has read the whole disk:\n%s", events)
 	}
 	s.weir(s.home.Daemon, "wait", "web-vda")
