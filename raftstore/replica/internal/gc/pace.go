@@ -87,5 +87,5 @@ func (p *pacer) plan(transferring bool) (workers int, pause float64) {
 	if !transferring {
 		share = max(share, p.free)
 	}
-	return max(1, min(int(math.Round(share)), p.workers)), max(0, 1/share-1)
+	return max(1, min(int(math.Ceil(share)), p.workers)), max(0, 1/share-1)
 }
