@@ -67,7 +67,7 @@ func (s *Shipper) packStaged(ctx context.Context, term uint64, ledger intercept.
 }
 
 // stagedOld returns the old content of v in a staged part. If the gateway does not know which blocks are staged, as after a restart, the
-// provider's leaves tell that for the written blocks. Discards are then removed from v, because they may be huge.
+// provider's leaves show that for the written blocks. Discards are then removed from v, because they may be huge.
 func (s *Shipper) stagedOld(ctx context.Context, v *intercept.EpochVolume) *partialOld {
 	real := s.headView(ctx, v.ID)
 	old := newPartialOld(real, nil, v.New)
