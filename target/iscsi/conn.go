@@ -57,7 +57,8 @@ type conn struct {
 
 	lastSeen atomic.Int64 // Server.clock when the last PDU arrived
 	pinged   atomic.Bool
-	loggedIn atomic.Bool
+	entered  atomic.Bool // set before the last login response, so that a host which has it no longer counts as half-open
+	loggedIn atomic.Bool // set after that response, when other PDUs may be sent
 
 	logoutResponse *wire.Header // set by the reader; sent once the session has ended
 

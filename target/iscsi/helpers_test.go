@@ -55,6 +55,10 @@ func serve(t testing.TB, targets iscsi.Targets, opt iscsi.Options) (string, *isc
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveOn(t, l, targets, opt)
+}
+
+func serveOn(t testing.TB, l net.Listener, targets iscsi.Targets, opt iscsi.Options) (string, *iscsi.Server) {
 	if opt.LogoutGrace == 0 {
 		opt.LogoutGrace = 200 * time.Millisecond
 	}

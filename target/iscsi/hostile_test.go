@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/target/halfopen/halfopentest"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
 	"github.com/weirstor/weir/target/iscsi/wire"
@@ -372,6 +373,27 @@ func TestFloodSparesOtherHosts(t *testing.T) {
 	}
 	first.ends()
 	slow.login("v")
+}
+
+// An initiator that has the last login response is not displaced, even if its goroutine has not run since it sent that response.
+func TestFloodSparesFinishedLogin(t *testing.T) {
+	const toFullFeature = wire.Transit | 3
+	l, resume := halfopentest.Listen(t, func(b []byte) bool {
+		return len(b) > 1 && b[0] == byte(wire.LoginResp) && b[1]&toFullFeature == toFullFeature
+	})
+	defer resume()
+	addr, _ := serveOn(t, l, new(shelf).with("v", memory.New(mib, 512)), iscsi.Options{HalfOpenMax: 1})
+	served := dialRaw(t, addr)
+	served.send(loginHeader(1, 3), pairs("InitiatorName", served.name, "SessionType", "Normal", "TargetName", iscsi.IQN("v")))
+	served.receive()
+	displaced := dialRaw(t, addr)
+	dialRaw(t, addr)
+	displaced.ends()
+	resume()
+	sent := served.command([]byte{0}, 0, 0, nil) // TEST UNIT READY
+	if h, _ := served.receive(); h.ITT() != sent.ITT() {
+		t.Errorf("the response has the tag %d, want %d", h.ITT(), sent.ITT())
+	}
 }
 
 // Logins during I/O, far beyond the limit of half-open connections, harm no client (gotgt: the process exits).

@@ -205,6 +205,7 @@ func (l *login) finish(out []byte, transit bool, next byte) (bool, error) {
 		return false, err
 	}
 	c.window.depth = min(int32(c.srv.opt.QueueDepth), windowFor(c.srv.opt.Memory, c.neg.firstBurst))
+	c.entered.Store(true)
 	l.send(out, true, next)
 	c.out.mu.Lock()
 	c.window.firstBurst = c.neg.firstBurst

@@ -122,7 +122,7 @@ func (s *Server) admit(nc net.Conn) {
 	var victim *conn
 	half := s.mu.order[:0]
 	for _, o := range s.mu.order {
-		if _, alive := s.mu.conns[o]; alive && !o.loggedIn.Load() {
+		if _, alive := s.mu.conns[o]; alive && !o.entered.Load() {
 			half = append(half, o)
 		}
 	}

@@ -124,6 +124,7 @@ func (h *handshake) attach(ctx context.Context, t *negotiated) error {
 	if q, ok := t.dev.(target.Queuer); ok && !t.readOnly {
 		t.intake = q.Intakes().Join()
 	}
+	h.attached()
 	return nil
 }
 

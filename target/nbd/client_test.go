@@ -42,6 +42,10 @@ func startServer(t testing.TB, e Exports, opt Options) (*Server, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return serveOn(t, l, e, opt)
+}
+
+func serveOn(t testing.TB, l net.Listener, e Exports, opt Options) (*Server, string) {
 	s := NewServer(e, opt)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()

@@ -29,8 +29,8 @@ func scripted(said []byte, opt *Options) *handshake {
 	conn := script{bytes.NewReader(said)}
 	return &handshake{
 		exports: shelf{"v": newProbe(1<<20, 512)}, opt: opt, log: slog.New(slog.DiscardHandler),
-		closing: func() bool { return false },
-		conn:    conn, r: bufio.NewReader(conn), w: bufio.NewWriter(io.Discard),
+		closing: func() bool { return false }, attached: func() {},
+		conn: conn, r: bufio.NewReader(conn), w: bufio.NewWriter(io.Discard),
 	}
 }
 

@@ -29,6 +29,9 @@ type handshake struct {
 	closing func() bool // reports that the server is being shut down
 	full    func() bool // reports whether the connection limit is reached; nil means no limit
 
+	// attached is called before the final reply, so that a client which has that reply no longer counts as half-open.
+	attached func()
+
 	conn net.Conn // the tls.Conn once TLS has begun
 	r    *bufio.Reader
 	w    *bufio.Writer

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/target/halfopen/halfopentest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -215,6 +216,17 @@ func TestHandshakeFlood(t *testing.T) {
 	for _, conn := range flood {
 		_ = conn.Close()
 	}
+}
+
+// A client that has the final reply is not displaced, even if its goroutine has not run since it sent that reply.
+func TestFloodSparesFinishedHandshake(t *testing.T) {
+	l, resume := halfopentest.Listen(t, func(b []byte) bool { return len(b) >= 8 && binary.BigEndian.Uint64(b) == magicOptionReply })
+	defer resume()
+	_, addr := serveOn(t, l, shelf{"v": newProbe(1<<20, 512)}, Options{MaxHandshakes: 1})
+	served := attach(t, addr, "v", simple)
+	dial(t, addr, clientFixedNewstyle)
+	resume()
+	served.mustRead(0, make([]byte, 512))
 }
 
 // A slow client keeps its handshake while another host floods the server.

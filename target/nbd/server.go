@@ -124,9 +124,6 @@ func (s *Server) Close() error {
 	for l := range s.mu.listeners {
 		_ = l.Close()
 	}
-	for _, c := range s.mu.greeting {
-		_ = c.Close()
-	}
 	for c := range s.mu.sessions {
 		c.shutdown()
 	}
@@ -202,14 +199,16 @@ func (s *Server) endHandshake(conn net.Conn) {
 func (s *Server) handle(conn net.Conn) {
 	log := s.opt.Logger.With("remote", conn.RemoteAddr().String())
 	h := &handshake{
-		exports: s.exports, opt: &s.opt, log: log, closing: s.isClosed, full: s.isFull,
+		exports: s.exports, opt: &s.opt, log: log, closing: s.isClosed, full: s.isFull, attached: func() { s.endHandshake(conn) },
 		conn: conn, r: bufio.NewReaderSize(conn, 4096), w: bufio.NewWriterSize(conn, 4096),
 	}
 	_ = conn.SetDeadline(time.Now().Add(s.opt.HandshakeTimeout))
 	if err := target.WatchPeer(conn, s.opt.StallTimeout); err != nil {
 		log.Debug("a dead host will be detected late", "error", err)
 	}
+	keepOpen := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 	t, err := h.run(s.ctx)
+	keepOpen()
 	s.endHandshake(conn)
 	if err != nil {
 		logEnd(log, "handshake failed", err)
