@@ -176,3 +176,20 @@ func TestPrefilledFileAfterACrash(t *testing.T) {
 		}
 	}
 }
+
+// testdata/prefill.weir is the sidecar that release 0.5.0 leaves if it crashes while it writes a partial point.
+func TestPrefillSidecarFormat(t *testing.T) {
+	r := newRealDisk(t, Refuse)
+	fixture, err := os.ReadFile("testdata/prefill.weir")
+	err = errors.Join(err, os.WriteFile(r.records.sidecarPath(), fixture, 0o600), os.WriteFile(r.spec.Place, bytes.Repeat([]byte{1}, partBytes), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	side, err := decodeSidecar(fixture)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.h.group, r.h.volume, r.spec.Group, r.spec.Volume = side.Group, side.Volume, side.Group, side.Volume
+	r.restart()
+	r.shows(r.h.addParts(0, 2))
+}
