@@ -132,7 +132,7 @@ wire: build ## only count the bytes on the wire, step by step
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench wire
 
 soak: ## the crash and cluster tests with many rounds, and the long tests with the race detector
-	$(RUNNER) -full -race ./... -- -test.short=false
+	$(RUNNER) -soak ./... -- -test.short=false
 	$(RUNNER) -full -run 'Crash|TenGroups|OrderOfWrites|Cluster|Nemesis|AllAddresses|AllNodesMove|^TestPair$$' ./tests/system -- \
 		-pair-rounds=$(SOAK_ROUNDS) -rounds=$(SOAK_ROUNDS) -cluster-rounds=$(SOAK_ROUNDS) -nemesis-rounds=$(SOAK_ROUNDS) -group-rounds=$(SOAK_ROUNDS)
 	WEIR_SOAK=1 $(GO) test -count=$(SOAK_ROUNDS) -timeout 12h ./raftstore -run ExactlyOnceWalk

@@ -89,7 +89,7 @@ func mark(kinds []Region, first, last string, kind Region) {
 
 // TestExt4Regions compares the map of real file systems with what dumpe2fs and debugfs say of each block.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestExt4Regions(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -143,7 +143,7 @@ func checkKinds(t *testing.T, m *Map, off, block int64, kinds []Region) {
 
 // TestFragmentedJournal uses a journal with many extents.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestFragmentedJournal(t *testing.T) {
 	path, _ := image(t, 100<<20, "-O", "^has_journal", "-b", "1024")
 	var fill strings.Builder

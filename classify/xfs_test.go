@@ -16,7 +16,7 @@ var xfsKinds = map[string]Region{
 
 // TestXFSRegions compares the map of populated file systems with xfs_db's report for each block.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestXFSRegions(t *testing.T) {
 	for _, c := range []struct {

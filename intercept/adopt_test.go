@@ -212,7 +212,7 @@ func testAdopt(t *testing.T, seed uint64, crash string) {
 // Power is lost at each operation while a volume is created from an image and sends its first epochs. The volume either has the image's
 // content or does not exist, and the committed state matches the follower.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestAdoptPowerLoss(t *testing.T) {
 	for name, create := range map[string]func(*Group, []byte) error{"adopted": adoptImage, "imported": importContent} {
 		t.Run(name, func(t *testing.T) { testAdoptPowerLoss(t, create) })

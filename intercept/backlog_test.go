@@ -11,7 +11,7 @@ import (
 
 // A span over the backlog becomes one epoch, although the backlog has named points in the log and in shadows, also after a restart.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestSpanOverBacklog(t *testing.T) {
 	g, dir := create(t, testOptions())
 	m := &mirror{t, mustCreateVolume(t, g, "v", 4*mib), make([]byte, 4*mib), rand.New(rand.NewPCG(1, 2))}

@@ -539,7 +539,7 @@ func nextOf(t *testing.T, k, n int) int {
 
 // Power is lost at the k-th operation, for every k. The volumes hold a prefix of the writes that includes all flushed ones (G1, G2).
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestPowerLossAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -591,7 +591,7 @@ func (s *scenario) crashInRecovery(m *vfstest.Mem, what string) *vfstest.Mem {
 
 // The process dies at the k-th operation. All acknowledged writes survive (G1).
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestKillAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
@@ -611,7 +611,7 @@ func TestKillAtEveryOperation(t *testing.T) {
 
 // One operation fails, and then the process dies or power is lost. No write that was guaranteed to survive is lost.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestErrorAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

@@ -51,7 +51,7 @@ func (o *outage) ship() {
 
 // A volume, or the end of one, that did not exist at the last commit is in no shadow of that commit. It must still be sent.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestOverflowOfWhatIsNew(t *testing.T) {
 	const size = 8<<10 + 512 // with a short last block
 	for name, story := range map[string]func(*outage){

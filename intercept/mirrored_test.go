@@ -54,7 +54,7 @@ func takeOverAt(t *testing.T, seed uint64, k int, fault error, scenarios ...*sce
 // The primary of a pair loses power, or finds its disk full, at the k-th operation. The secondary has a prefix of the writes that includes
 // all flushed ones, and every commit that was sent.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestTakeoverAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)
@@ -88,7 +88,7 @@ func TestNeighboursTakeoverAtEveryOperation(t *testing.T) {
 // The primary of a pair loses power at the k-th operation of two moves. On the secondary, one group has the volume with all acknowledged
 // writes.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestMoveTakeoverAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)

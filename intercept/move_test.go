@@ -206,7 +206,7 @@ func TestMoveUnderWrites(t *testing.T) {
 // After a power loss, or an error and a kill, at the k-th operation of two moves, one group has the volume with all acknowledged writes
 // (G21).
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestMoveCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)

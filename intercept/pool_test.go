@@ -233,7 +233,7 @@ func TestFlushFindsLittle(t *testing.T) {
 // Three groups share a budget that is too small and constantly go idle. Power is lost or the process dies at the k-th operation of any of
 // them.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestNeighboursCrashAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)

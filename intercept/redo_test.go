@@ -58,7 +58,7 @@ func TestDamageIsNotBlessedByRestart(t *testing.T) {
 // Power is lost at each operation while partial block writes are destaged. If a byte that the writes do not cover is corrupted, every read
 // of the block reports damage. Otherwise the block has the written data.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestPowerLossWhileDestaging(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -165,7 +165,7 @@ func destageUntil(m *vfstest.Mem, g *Group, end ident.Seq, k int) bool {
 // A write that covers a volume's short last block replaces it entirely. A crash while it is destaged causes no damage, even if the volume
 // has grown since, and earlier damage is gone.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestShortLastBlock(t *testing.T) {
 	for _, c := range []struct{ spoiled, grown bool }{{}, {spoiled: true}, {grown: true}} {
 		for k, cut := 1, true; cut; k++ {

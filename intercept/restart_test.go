@@ -16,7 +16,7 @@ import (
 // After an I/O error the process exits, the next one opens the group and works, and then power is lost. The second process must not have
 // relied on data that the error left only in the page cache (G1, G2).
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -33,7 +33,7 @@ func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 
 // The same sequence with a failure of each sync of one kind of file. Sampling all operations hits few of these syncs.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestPowerLossAfterFailedSync(t *testing.T) {
 	for _, prefix := range []string{"checkpoint", "log-", "shadow-", "base-", "redo-"} {

@@ -149,7 +149,7 @@ func (m *roundModel) catchUp() {
 // Whatever is merged, overflows or is lost in a crash, every epoch shows a sealed round, and the newest round is committed although a
 // later one stays open.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestRoundsAreCommittedWhole(t *testing.T) {
 	runs := 30
 	if testing.Short() {

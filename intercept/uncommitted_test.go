@@ -57,7 +57,7 @@ func TestUncommitted(t *testing.T) {
 
 // A concurrent commit does not make the result incomplete: it names either the new point, or all changes since the old one.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestUncommittedWhileCommitting(t *testing.T) {
 	g, _ := create(t, testOptions())

@@ -17,7 +17,7 @@ import (
 // A group in format version 1 keeps its shadows and its first syncs when it is converted, even if the power is lost meanwhile. The
 // directories that the releases wrote are in appliance's TestOldData; they have neither.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestUpgradeCutOffAtEveryOperation(t *testing.T) {
 	for name, build := range map[string]func(*world){"first sync": buildFirstSync, "overflow": buildOverflow} {
 		synctest.Test(t, func(t *testing.T) {

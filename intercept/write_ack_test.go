@@ -144,7 +144,7 @@ func goesOn(t *testing.T, seed uint64, cached bool) (lost int) {
 // No flush succeeds for lost writes: a host that is unaware of a power loss finds every write acknowledged before it. With cached writes,
 // the same host detects a loss.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestHostGoesOn(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)

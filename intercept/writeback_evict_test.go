@@ -55,7 +55,7 @@ func cacheUseGroup(t *testing.T) (*Group, *Volume, *cacheUse) {
 // A burst that fills a volume with incompressible data is evicted from the page cache. Overwrites, compressible data and a few large writes
 // stay cached.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestFillPassesThroughTheCache(t *testing.T) {
 	g, v, use := cacheUseGroup(t)
 	defer closeGroup(t, g)
@@ -101,7 +101,7 @@ func TestOverflowedFillReadsNoOldContent(t *testing.T) {
 
 // A fill that overflows the log stays cached, because it must still be packaged from the base.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestOverflowedFillStaysCached(t *testing.T) {
 	use := new(cacheUse)
 	g, _ := create(t, Options{FS: use, LogBudget: 4 * evictLayerBytesMin, EpochBytes: 128 * mib, foreground: true})

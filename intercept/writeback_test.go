@@ -38,7 +38,7 @@ func kindOf(op vfstest.Op) string { return filepath.Ext(strings.TrimSuffix(op.Pa
 
 // Destaging limits how many writes to a base and to its leaf table it submits to the disk at once.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 	const stride = 128 // the shortest, in such writes
 	for _, c := range []struct {
@@ -90,7 +90,7 @@ func TestWhatDestagingPutsBeforeAFlush(t *testing.T) {
 
 // A failed write-back may have lost data, and the next sync would not report that. The group therefore fails, and the log keeps the layer.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestFailedWritebackLosesNothing(t *testing.T) {
 	for _, kind := range []string{rawSuffix, leafSuffix} {
 		t.Run(kind, func(t *testing.T) {

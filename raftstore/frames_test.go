@@ -26,7 +26,7 @@ func (c *fastReads) Invoke(ctx context.Context, method string, request, reply an
 // A node sends most of a volume as it has stored it, apart from a hole and a frame with an overwritten block.
 //
 //weir:extra
-//weir:race-full-only
+//weir:race-soak-only
 func TestFastReplyHasStoredFrames(t *testing.T) {
 	c := newTestCluster(t)
 	c.real = true

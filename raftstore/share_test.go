@@ -15,7 +15,7 @@ import (
 
 // One gateway writes some content once, and another group writes it twice. The setting lending decides how many copies remain.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestStoreSharesWithinLendingDomains(t *testing.T) {
 	for name, d := range map[string]struct {
 		scope  DedupScope
@@ -52,7 +52,7 @@ func TestStoreSharesWithinLendingDomains(t *testing.T) {
 
 // A cluster enables references by itself, keeps one of three copies in its bucket, and is recovered from there.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestRecoverSharedBlocks(t *testing.T) {
 	c := startBucketCluster(t, 1, buckettest.New(), nil)
 	testenv.Until(t, "references are enabled", c.nodes["n1"].bucket.AllowsReferences)
@@ -86,7 +86,7 @@ func TestRecoverSharedBlocks(t *testing.T) {
 // Two groups keep one copy in the bucket, and are recovered from it. The group that uploaded the copy is then deleted. Its object is
 // removed once the other group has its own, and that group can still be recovered.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestGroupsShareObjects(t *testing.T) {
 	mem := buckettest.New()
 	c := startBucketCluster(t, 1, mem, nil)

@@ -137,7 +137,7 @@ func (r *rig) fenced(want error) {
 // TestRestoreAndOverwrite has two gateways take a group from each other. The second restores it and continues. The first is fenced, also
 // after a restart, and then commits its own diverged content as the next point.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestRestoreAndOverwrite(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -205,7 +205,7 @@ func TestRestoreAndOverwrite(t *testing.T) {
 
 // A gateway that dies around the overwriting commit resumes after a restart, whether or not the commit took effect.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestOverwriteSurvivesARestart(t *testing.T) {
 	for _, after := range []bool{false, true} {
 		first := newRig(t)

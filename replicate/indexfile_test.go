@@ -45,7 +45,7 @@ func TestFirstEpochAfterRestart(t *testing.T) {
 
 // After a crash, the index that was saved while the gateway ran is used at once.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestIndexAfterCrash(t *testing.T) {
 	r := newRig(t)
 	r.volume("v", 12<<20)
@@ -70,7 +70,7 @@ func TestIndexAfterCrash(t *testing.T) {
 
 // An index file that is missing, damaged or from another group costs only bytes, and the scan rebuilds the index.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestUnusableIndexFile(t *testing.T) {
 	change := func(f func(b []byte) []byte) func(name string) error {
 		return func(name string) error {

@@ -349,7 +349,7 @@ func scribble(t *testing.T, rnd *rand.Rand, v target.Device, writes int) {
 	}
 }
 
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestShipperFollows(t *testing.T) {
 	seed := testenv.Seed(t)
@@ -373,7 +373,7 @@ func TestShipperFollows(t *testing.T) {
 // TestExactlyOnce fails calls before or after their effect, with occasional gateway restarts. Every point is committed once, in order, with
 // the right content.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestExactlyOnce(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("seed %d", seed)
@@ -596,7 +596,7 @@ func TestRefusedMakesRoom(t *testing.T) {
 
 // A long epoch completes over a link that keeps breaking, because each session sends only the packs that are still missing.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestBrokenEpochGoesOn(t *testing.T) {
 	const packs = 6 // of maximum size; each session transfers one

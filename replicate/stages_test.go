@@ -40,7 +40,7 @@ func (s *slowStore) Commit(ctx context.Context, term uint64, c *chain.Commit, in
 
 // TestStages slows one stage of the real path at a time, and checks that the time is attributed to it.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestStages(t *testing.T) {
 	const (

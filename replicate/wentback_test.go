@@ -26,7 +26,7 @@ func (s *store) state() (putBack func()) {
 // TestProviderGoesBack repeatedly rolls the provider back, also to before its first point, with the gateway running and stopped. Hosts keep
 // writing, and the provider gets their content again.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestProviderGoesBack(t *testing.T) {
 	seed := testenv.Seed(t)

@@ -224,7 +224,7 @@ func TestWithoutCopyDetectsEncryption(t *testing.T) {
 	}
 }
 
-//weir:race-full-only
+//weir:race-soak-only
 func TestWithoutCopyRandom(t *testing.T) {
 	r := newVMRig(t)
 	r.sign(new(signingStore))
@@ -272,7 +272,7 @@ func TestWithoutCopyRandom(t *testing.T) {
 
 // Damage to any file is refused at the start or repaired by rounds. It never yields wrong content, not even zeroes.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestWithoutCopyDamageSweep(t *testing.T) {
 	states := map[string]func(*vmRig){

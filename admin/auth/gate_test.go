@@ -105,7 +105,7 @@ func TestPasswords(t *testing.T) {
 	}
 }
 
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestSessionsEnd(t *testing.T) {
 	for name, tc := range map[string]struct {

@@ -223,7 +223,7 @@ func (r *rig) aloneAfterBreak() (stop func()) {
 // Workers change files and names while links break, disks fill up, either machine restarts or loses power, resyncs are cut off, and the
 // roles are switched. After each resync the copies are equal.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestRandomOperationsAndFaults(t *testing.T) {
 	seeds := 60
@@ -314,7 +314,7 @@ func randomFaults(t *testing.T, seed uint64) {
 // The secondary loses power at the k-th operation of a resync, with and without the dirty map, while the primary is in use. The next
 // resync makes the copies equal.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestResyncCutOffAtEveryOperation(t *testing.T) {
 	seed := testenv.Seed(t)

@@ -23,7 +23,7 @@ import (
 
 // A returning secondary is compared only in the ranges of the dirty map, and gets only the blocks that differ.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestResyncCopiesWhatChanged(t *testing.T) {
 	r := newRig(t, 1, patient)
 	f := create(t, r.fs, root+"/base", noise(8*mib))

@@ -34,7 +34,7 @@ func (m *model) run(fs vfs.FS, base *memory, rng *rand.Rand, count int) (made bo
 
 // TestPowerLoss cuts the power at each operation of a history, and again during recovery.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestPowerLoss(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {

@@ -11,7 +11,7 @@ import (
 // TestPowerLossAfterErrorAndRestart fails each operation of a history in turn and ends the process. The next process continues with the
 // clone, and then power is lost. All flushed writes of both survive, and no block has data that was never written.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestPowerLossAfterErrorAndRestart(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {

@@ -86,7 +86,7 @@ func (f *killableFile) Datasync() error {
 
 // TestKill kills the process at each operation of a history, and again during recovery. All acknowledged writes survive.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestKill(t *testing.T) {
 	for seed := range uint64(*rounds) {
 		for k := 1; ; k++ {

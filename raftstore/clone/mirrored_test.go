@@ -11,7 +11,7 @@ import (
 
 // The primary of a gateway pair loses power at each operation of a history. The clone on the secondary has every flushed write.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestTakeoverAtEveryOperation(t *testing.T) {
 	seed, stride := testenv.Seed(t), 1
 	if testing.Short() {

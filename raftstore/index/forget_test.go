@@ -86,7 +86,7 @@ func fullMemtable(tb testing.TB, db *DB) {
 
 // The number of key comparisons per epoch is the same after thousands of forgotten points as at the start, even if an old point is kept.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestForgetLooksAtAsManyKeys(t *testing.T) {
 	t.Run("all go", func(t *testing.T) { countKeys(t, 0) })

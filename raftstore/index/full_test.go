@@ -214,7 +214,7 @@ func onBrim(t *testing.T, k, spare int, then func(t *testing.T, b *brim, mem vfs
 // TestFullDiskGoesOn fills the disk at each operation. New work is refused or waits, the process does not exit, and the same index resumes
 // when there is space.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestFullDiskGoesOn(t *testing.T) {
 	for _, spare := range []int{0, 3, 40} {
 		k := 0

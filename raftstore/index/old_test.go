@@ -10,7 +10,7 @@ import (
 // TestOverlappingRangeDeletions opens a log as builds before December 2026 leave it: for each forgotten point and volume, a range deletion
 // that starts at the first list. The index keeps every point and holds none of these deletions in memory.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestOverlappingRangeDeletions(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	old := openDB(t, fs)

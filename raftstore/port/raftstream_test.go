@@ -86,7 +86,7 @@ func (nothing) Restore(r io.ReadCloser) error { return r.Close() }
 // TestRefusalsDoNotStopReplication has a follower repeatedly reject entries while more are in flight. Replication must continue, and the
 // leader must be able to shut down.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestRefusalsDoNotStopReplication(t *testing.T) {
 	ca := porttest.NewCA(t)
 	log := hclog.NewNullLogger()

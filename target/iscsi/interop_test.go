@@ -83,7 +83,7 @@ func TestCHAPWithLibiscsi(t *testing.T) {
 	}
 }
 
-//weir:race-full-only
+//weir:race-soak-only
 func TestQemuImg(t *testing.T) {
 	qemu := program(t, "qemu-img")
 	if modules, _ := filepath.Glob("/usr/lib/*/qemu/block-iscsi.so"); len(modules) == 0 {
@@ -205,7 +205,7 @@ func TestConformance(t *testing.T) {
 
 // The parts of the suite that depend on the block size pass with 512-byte blocks.
 //
-//weir:race-full-only
+//weir:race-soak-only
 func TestConformance512(t *testing.T) {
 	u, _ := conformanceVolume(t, 512)
 	for _, tests := range []string{"ALL.Inquiry", "ALL.Unmap", "ALL.WriteSame16", "ALL.CompareAndWrite.Simple",

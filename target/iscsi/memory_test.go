@@ -48,7 +48,7 @@ func (m *meter) count(p []byte, _ int64) error {
 
 // All sessions together stay within the total memory limit without errors. Each waits only for its own commands.
 //
-//weir:race-full-only
+//weir:race-soak-only
 //weir:extra
 func TestMemoryOfAllSessions(t *testing.T) {
 	const sessions = 4

@@ -1,4 +1,4 @@
-//weir:race-full-only
+//weir:race-soak-only
 
 package restore
 

@@ -64,6 +64,8 @@ func (j *job) repeatCommand() string {
 		command += fmt.Sprintf(" -extra -race=%t", j.race)
 	case suite.Full:
 		command += fmt.Sprintf(" -full -race=%t", j.race)
+	case suite.Soak:
+		command += " -soak"
 	}
 	command += fmt.Sprintf(" -seed %d -run '^%s$' ./%s", j.seed, j.name, j.pkg.Path)
 	if len(j.flags) > 0 {

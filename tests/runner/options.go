@@ -45,13 +45,14 @@ func parseFlags(args []string) (options, error) {
 	flags := flag.NewFlagSet("runner", flag.ExitOnError)
 	extra := flags.Bool("extra", false, "run the extra tier instead of the quick one")
 	full := flags.Bool("full", false, "run the full tier instead of the quick one")
+	soak := flags.Bool("soak", false, "run the soak tier instead of the quick one")
 	flags.BoolVar(&opt.resume, "resume", false, "with -full, continue the unfinished run, or start one that can be continued")
 	flags.BoolFunc("race", "select only the runs with the race detector, or with -race=false only those without it", func(text string) error {
 		race, err := strconv.ParseBool(text)
 		opt.race = &race
 		return err
 	})
-	flags.Uint64Var(&opt.seed, "seed", 0, "seed of all random choices (default 1, or a new one with -full)")
+	flags.Uint64Var(&opt.seed, "seed", 0, "seed of all random choices (default 1, or a new one with -full and -soak)")
 	flags.Func("run", "run only the top-level tests that match this `regexp`", func(expr string) (err error) {
 		opt.match, err = regexp.Compile(expr)
 		return err
@@ -64,17 +65,21 @@ func parseFlags(args []string) (options, error) {
 		opt.patterns = []string{allPackages}
 	}
 	switch {
-	case *full && *extra:
-		return opt, errors.New("-full and -extra select different tiers; give only one of them")
+	case *full && *extra, *soak && (*full || *extra):
+		return opt, errors.New("-extra, -full and -soak select different tiers; give only one of them")
 	case opt.resume && !*full:
 		return opt, errors.New("-resume needs -full, because the other tiers always run all of their tests")
 	case opt.resume && opt.seed != 0:
 		return opt, errors.New("-resume cannot be combined with -seed, because a resumed run keeps its seed")
 	case *full:
 		opt.tier = suite.Full
-		opt.seed = cmp.Or(opt.seed, 1+rand.Uint64N(1e9))
+	case *soak:
+		opt.tier = suite.Soak
 	case *extra || opt.race != nil && *opt.race:
 		opt.tier = suite.Extra
+	}
+	if opt.tier >= suite.Full {
+		opt.seed = cmp.Or(opt.seed, 1+rand.Uint64N(1e9))
 	}
 	opt.seed = cmp.Or(opt.seed, fixedSeed)
 	return opt, nil

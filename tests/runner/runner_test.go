@@ -92,6 +92,7 @@ func TestPlan(t *testing.T) {
 		"":                     {"-seed 1 -run '^TestC$' ./tests/system", "-seed 1 -run '^TestA$' ./intercept"},
 		"-extra":               {"-extra -race=true -seed 1 -run '^TestA$' ./intercept"},
 		"-race":                {"-extra -race=true -seed 1 -run '^TestA$' ./intercept"},
+		"-soak -seed 5 -run A": {"-soak -seed 5 -run '^TestA$' ./intercept"},
 		"-full -seed 5 -run A": {"-full -race=false -seed 5 -run '^TestA$' ./intercept", "-full -race=true -seed 5 -run '^TestA$' ./intercept"},
 		"-full -race=false -seed 5 -run B -count 2": {"-full -race=false -seed 5 -run '^TestB$' ./intercept", "-full -race=false -seed 6 -run '^TestB$' ./intercept"},
 		"-run A ./... -- -n=a;b":                    {"-seed 1 -run '^TestA$' ./intercept -- '-n=a;b'"},
@@ -112,7 +113,7 @@ func TestPlan(t *testing.T) {
 }
 
 func TestContradictoryFlagsAreRefused(t *testing.T) {
-	for _, args := range []string{"-resume", "-extra -resume", "-full -extra", "-full -resume -seed 3"} {
+	for _, args := range []string{"-resume", "-extra -resume", "-full -extra", "-full -soak", "-full -resume -seed 3"} {
 		if _, err := parseFlags(strings.Fields(args)); err == nil {
 			t.Errorf("%q is accepted", args)
 		}

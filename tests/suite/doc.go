@@ -4,6 +4,7 @@
 //   - The extra tier is `make test-extra`, which CI runs after the quick tier. It passes -short too, and has the runs with the race
 //     detector, the tests that need an S3 server, and the slowest of the other tests.
 //   - The full tier is `make test-full`. It runs every test at full length without the race detector, and with -short under it.
+//   - The soak tier is the first part of `make soak`. It has only runs with the race detector, including the slow ones.
 //
 // The race detector is used only for packages that start goroutines. The doc comment of a test may have one directive for its
 // tier, and one for the race detector:
@@ -11,10 +12,10 @@
 //	//weir:extra           The test runs in the extra tier instead of the quick tier.
 //	//weir:full-only       The test runs only in the full tier.
 //	//weir:heavy           The test runs only in the full tier, and needs a processor of its own, usually for an emulated guest.
-//	//weir:race-full-only  Only the full tier runs the test with the race detector.
+//	//weir:race-soak-only  Only the soak tier runs the test with the race detector.
 //	//weir:no-race         No tier runs the test with the race detector.
-//	//weir:race            The extra tier and the full tier run the test with the race detector.
+//	//weir:race            All tiers but the quick one run the test with the race detector.
 //
-// Above the package clause of a test file, //weir:race-full-only applies to the whole package. Packages whose tests start
+// Above the package clause of a test file, //weir:race-soak-only applies to the whole package. Packages whose tests start
 // whole clusters or servers use it, and mark the tests that exercise concurrency with //weir:race.
 package suite

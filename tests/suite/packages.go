@@ -20,7 +20,7 @@ type Package struct {
 	Tests        []Test
 	TestImports  []string // import paths
 	Concurrent   bool     // the package or its tests start goroutines
-	RaceFullOnly bool     // the directive RaceFullOnly applies to all tests that have no other
+	RaceSoakOnly bool     // the directive RaceSoakOnly applies to all tests that have no other
 }
 
 // External reports whether the package's tests only drive other processes or read the source, so that the race
@@ -55,7 +55,7 @@ func (p *Package) race(t Test, tier Tier) bool {
 	case t.Race == Race:
 		return true
 	default:
-		return p.Concurrent && (tier == Full || !p.RaceFullOnly && t.Race != RaceFullOnly)
+		return p.Concurrent && (tier == Soak || !p.RaceSoakOnly && t.Race != RaceSoakOnly)
 	}
 }
 
@@ -108,7 +108,7 @@ func (l listed) parse() (*Package, error) {
 		if !strings.HasSuffix(name, "_test.go") {
 			continue
 		}
-		p.RaceFullOnly = p.RaceFullOnly || raceFullOnly(file)
+		p.RaceSoakOnly = p.RaceSoakOnly || raceSoakOnly(file)
 		tests, err := Tests(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", path, name, err)

@@ -11,11 +11,12 @@ import (
 // Tier selects how much of the suite runs.
 type Tier int
 
-// The tiers of `make test`, `make test-extra` and `make test-full`.
+// The tiers of `make test`, `make test-extra`, `make test-full` and `make soak`.
 const (
 	Quick Tier = iota
 	Extra
 	Full
+	Soak
 )
 
 // Directive is a comment that changes how a test is run. The package comment describes them.
@@ -26,7 +27,7 @@ const (
 	ExtraTier    Directive = "//weir:extra"
 	FullOnly     Directive = "//weir:full-only"
 	Heavy        Directive = "//weir:heavy"
-	RaceFullOnly Directive = "//weir:race-full-only"
+	RaceSoakOnly Directive = "//weir:race-soak-only"
 	NoRace       Directive = "//weir:no-race"
 	Race         Directive = "//weir:race"
 )
@@ -35,7 +36,7 @@ const (
 type Test struct {
 	Name string
 	Tier Directive // ExtraTier, FullOnly, Heavy or empty
-	Race Directive // RaceFullOnly, NoRace, Race or empty
+	Race Directive // RaceSoakOnly, NoRace, Race or empty
 }
 
 // FirstTier returns the first tier that runs the test.
@@ -72,9 +73,9 @@ func Tests(file *ast.File) ([]Test, error) {
 	return tests, nil
 }
 
-// raceFullOnly reports whether a test file applies RaceFullOnly to its whole package.
-func raceFullOnly(file *ast.File) bool {
-	return file.Doc != nil && slices.ContainsFunc(file.Doc.List, func(c *ast.Comment) bool { return Directive(c.Text) == RaceFullOnly })
+// raceSoakOnly reports whether a test file applies RaceSoakOnly to its whole package.
+func raceSoakOnly(file *ast.File) bool {
+	return file.Doc != nil && slices.ContainsFunc(file.Doc.List, func(c *ast.Comment) bool { return Directive(c.Text) == RaceSoakOnly })
 }
 
 func isTest(fn *ast.FuncDecl) bool {
@@ -95,7 +96,7 @@ func parseTest(fn *ast.FuncDecl) (Test, error) {
 		switch Directive(comment.Text) {
 		case ExtraTier, FullOnly, Heavy:
 			field = &test.Tier
-		case RaceFullOnly, NoRace, Race:
+		case RaceSoakOnly, NoRace, Race:
 			field = &test.Race
 		default:
 			return test, fmt.Errorf("%s has the unknown directive %s", test.Name, comment.Text)

@@ -45,22 +45,22 @@ func ExampleF() {
 }
 
 func TestModes(t *testing.T) {
-	concurrent, cluster := &Package{Concurrent: true}, &Package{Concurrent: true, RaceFullOnly: true}
+	concurrent, cluster := &Package{Concurrent: true}, &Package{Concurrent: true, RaceSoakOnly: true}
 	long, short, race := Mode{}, Mode{Short: true}, Mode{Short: true, Race: true}
-	type byTier [3][]Mode
+	type byTier [4][]Mode
 	for _, c := range []struct {
 		pkg       *Package
 		directive Directive
 		want      byTier
 	}{
-		{concurrent, "", byTier{{short}, {race}, {long, race}}},
-		{concurrent, RaceFullOnly, byTier{{short}, nil, {long, race}}},
+		{concurrent, "", byTier{{short}, {race}, {long, race}, {race}}},
+		{concurrent, RaceSoakOnly, byTier{{short}, nil, {long}, {race}}},
 		{concurrent, NoRace, byTier{{short}, nil, {long}}},
-		{concurrent, ExtraTier, byTier{nil, {short, race}, {long, race}}},
-		{concurrent, FullOnly, byTier{nil, nil, {long, race}}},
+		{concurrent, ExtraTier, byTier{nil, {short, race}, {long, race}, {race}}},
+		{concurrent, FullOnly, byTier{nil, nil, {long, race}, {race}}},
 		{concurrent, Heavy, byTier{nil, nil, {long}}},
-		{cluster, "", byTier{{short}, nil, {long, race}}},
-		{cluster, Race, byTier{{short}, {race}, {long, race}}},
+		{cluster, "", byTier{{short}, nil, {long}, {race}}},
+		{cluster, Race, byTier{{short}, {race}, {long, race}, {race}}},
 		{&Package{}, "", byTier{{short}, nil, {long}}},
 		{&Package{Path: "tests/system", Concurrent: true}, ExtraTier, byTier{nil, {short}, {long}}},
 	} {
