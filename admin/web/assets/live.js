@@ -7,6 +7,7 @@ const Weir = { onSamples: null };
 (() => {
   const link = document.getElementById("link");
   let source = null;
+  let served = document.cloneNode(true); // the page as the server has sent it, without the changes of scripts and browser extensions
 
   function say(text, mark) {
     if (link.textContent !== text) link.textContent = text;
@@ -19,8 +20,10 @@ const Weir = { onSamples: null };
     if (!part || busy(part)) return false;
     const fresh = document.createElement("template");
     fresh.innerHTML = html;
+    const previous = served.getElementById(id);
+    if (fresh.innerHTML === previous?.innerHTML) return true; // a new stream sends every part, which must not empty a form
+    previous?.replaceChildren(fresh.content.cloneNode(true));
     for (const d of part.querySelectorAll("details[open][id]")) fresh.content.getElementById(d.id)?.setAttribute("open", "");
-    if (fresh.innerHTML === part.innerHTML) return true; // a new stream sends every part, which must not empty a form
     const at = part.contains(document.activeElement) ? document.activeElement.id : "";
     part.replaceChildren(fresh.content);
     if (at) document.getElementById(at)?.focus({ preventScroll: true });
@@ -38,6 +41,7 @@ const Weir = { onSamples: null };
   async function fetchPage() {
     const answer = await fetch(location.href, { headers: { Accept: "text/html" } });
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+    served = fresh.cloneNode(true);
     const at = document.activeElement?.id;
     document.title = fresh.title;
     const links = fresh.querySelector(".top nav");

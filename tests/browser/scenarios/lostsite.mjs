@@ -27,6 +27,23 @@ await scenario(async () => {
     await press("Log in");
   }
 
+  // keepsInput checks that a new stream of updates does not empty a field, even if a password manager has marked it.
+  async function keepsInput(field) {
+    await field.fill("typed");
+    await page.waitForLoadState();
+    await field.evaluate((input) => new Promise((updated) => {
+      input.dataset.marked = "";
+      window.EventSource = class extends EventSource {
+        constructor(address) {
+          super(address);
+          this.addEventListener("parts", () => setTimeout(updated));
+        }
+      };
+      for (const name of ["pagehide", "pageshow"]) dispatchEvent(new Event(name));
+    }));
+    if (await field.inputValue() !== "typed") throw new Error("an update has emptied the form");
+  }
+
   const followMail = () => page.goto(/https?:\/\/\S+/.exec(readFileSync(facts.mail, "utf8"))[0]);
 
   // firstPage checks that the first page states a situation, and that no banner says anything else.
@@ -109,6 +126,7 @@ await scenario(async () => {
     for (const host of ["kvm1", "kvm2"]) {
       await press(`Authorize on ${host}`);
       await signIn();
+      await keepsInput(page.locator("#authorize-confirm"));
       await press("Authorize failback");
       await press("Back to");
     }
