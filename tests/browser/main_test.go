@@ -60,17 +60,14 @@ func start(t *testing.T, ctx context.Context, name string, args ...string) *harn
 
 var setupLink = regexp.MustCompile(`https?://\S+/setup\?token=\S+`)
 
-// setupURL finds in what a process printed where its first user is made.
-func setupURL(t *testing.T, d *harness.Daemon) string {
+// setupURL returns the link that creates a daemon's first user. The daemon prints it shortly after its API begins to answer.
+func setupURL(t *testing.T, d *harness.Daemon) (link string) {
 	t.Helper()
-	log, err := os.ReadFile(d.Log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	link := setupLink.FindString(string(log))
-	if link == "" {
-		t.Fatalf("the process did not print where the first user is made:\n%s", log)
-	}
+	testenv.Until(t, "the daemon has printed its set-up link", func() bool {
+		log, _ := os.ReadFile(d.Log)
+		link = setupLink.FindString(string(log))
+		return link != ""
+	})
 	return link
 }
 
