@@ -27,6 +27,7 @@ const catalogueReaders = 16
 // lost.
 type manifests struct {
 	bucket     *bucket.Bucket
+	spool      *spool
 	ring       *keys.Ring
 	log        *slog.Logger
 	states     []*meta.State // one for each group, written by meta.State.ExtractGroup
@@ -38,8 +39,8 @@ type manifests struct {
 }
 
 // openManifests opens the manifests of all groups. It imports the bucket's data keys into ring, unless that is nil. With
-// withHeld, it includes the manifests that a hold preserves.
-func openManifests(ctx context.Context, b *bucket.Bucket, ring *keys.Ring, withHeld bool, log *slog.Logger) (*manifests, error) {
+// withHeld, it includes the manifests that a hold preserves. It keeps a temporary copy of the manifests in dir.
+func openManifests(ctx context.Context, b *bucket.Bucket, dir string, ring *keys.Ring, withHeld bool, log *slog.Logger) (*manifests, error) {
 	p := &manifests{bucket: b, ring: ring, log: log, unreadable: map[ident.GroupID]error{}}
 	if ring != nil {
 		if err := importKeys(ctx, b, ring); err != nil {
@@ -54,12 +55,13 @@ func openManifests(ctx context.Context, b *bucket.Bucket, ring *keys.Ring, withH
 	if held = held && withHeld; held {
 		from = bucket.Hold{Bucket: b}
 	}
+	p.spool = newSpool(from, dir, log)
 	groups, err := manifest.Groups(ctx, from)
 	for _, g := range groups {
 		if err != nil {
 			break
 		}
-		err = p.add(ctx, from, g, held)
+		err = p.add(ctx, g, held)
 	}
 	if err == nil {
 		p.sizes, err = b.Sizes(ctx)
@@ -96,8 +98,8 @@ func isLost(ctx context.Context, err error) bool {
 
 // open adds the group's newest complete manifest to p.readers or, with all, every complete one. If there is none, it returns
 // manifest.ErrNone.
-func (p *manifests) open(ctx context.Context, from manifest.Bucket, g ident.GroupID, all bool) error {
-	r, err := manifest.Open(ctx, from, g, p.ring)
+func (p *manifests) open(ctx context.Context, g ident.GroupID, all bool) error {
+	r, err := p.openNewest(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -106,9 +108,9 @@ func (p *manifests) open(ctx context.Context, from manifest.Bucket, g ident.Grou
 		return nil
 	}
 	r.Close()
-	refs, err := manifest.All(ctx, from, g)
+	refs, err := manifest.All(ctx, p.spool, g)
 	for _, ref := range refs {
-		if r, err := ref.Open(ctx, from, p.ring); err == nil {
+		if r, err := ref.Open(ctx, p.spool, p.ring); err == nil {
 			p.readers = append(p.readers, r)
 		} else if !isLost(ctx, err) {
 			return err
@@ -117,10 +119,26 @@ func (p *manifests) open(ctx context.Context, from manifest.Bucket, g ident.Grou
 	return err
 }
 
+// openNewest is like manifest.Open, but tries again if a running node has replaced the manifest meanwhile.
+func (p *manifests) openNewest(ctx context.Context, g ident.GroupID) (*manifest.Reader, error) {
+	var tried []manifest.Ref
+	for {
+		r, failure := manifest.Open(ctx, p.spool, g, p.ring)
+		if !errors.Is(failure, bucket.ErrNotFound) {
+			return r, failure
+		}
+		present, err := manifest.All(ctx, p.spool, g)
+		if err != nil || slices.Equal(present, tried) {
+			return nil, cmp.Or(err, failure)
+		}
+		tried = present
+	}
+}
+
 // add reads the descriptions in a group's manifests. A group without a complete manifest does not prevent the recovery of the others.
-func (p *manifests) add(ctx context.Context, from manifest.Bucket, g ident.GroupID, all bool) error {
+func (p *manifests) add(ctx context.Context, g ident.GroupID, all bool) error {
 	first := len(p.readers)
-	err := p.open(ctx, from, g, all)
+	err := p.open(ctx, g, all)
 	if errors.Is(err, manifest.ErrNone) && isLost(ctx, err) {
 		p.unreadable[g] = err
 		return nil
@@ -168,6 +186,9 @@ func (p *manifests) retain(point ident.Point) bool {
 func (p *manifests) close() {
 	for _, r := range p.readers {
 		r.Close()
+	}
+	if p.spool != nil {
+		p.spool.close()
 	}
 }
 

@@ -41,7 +41,7 @@ func OpenWith(ctx context.Context, opt replica.Options, f consensus.DirIdentity,
 	}
 	via, err := b.Connect(f, nil, opt.Logger)
 	if err == nil {
-		r.manifests, err = openManifests(ctx, via, opt.Keys, withHeld, opt.Logger)
+		r.manifests, err = openManifests(ctx, via, opt.Dir, opt.Keys, withHeld, opt.Logger)
 	}
 	return r, err
 }
