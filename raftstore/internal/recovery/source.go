@@ -41,7 +41,8 @@ func OpenWith(ctx context.Context, opt replica.Options, f consensus.DirIdentity,
 	}
 	via, err := b.Connect(f, nil, opt.Logger)
 	if err == nil {
-		r.manifests, err = openManifests(ctx, via, opt.Dir, opt.Keys, withHeld, opt.Logger)
+		// The replica's directory may be lost, but the data directory around it exists.
+		r.manifests, err = openManifests(ctx, via, filepath.Dir(opt.Dir), opt.Keys, withHeld, opt.Logger)
 	}
 	return r, err
 }

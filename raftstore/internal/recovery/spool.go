@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -11,13 +10,15 @@ import (
 )
 
 // spool keeps the parts of manifests that were read, because a running node may replace a manifest between its verification and its use
-// in a rebuild. Manifests can take gigabytes, so the parts are kept in an unlinked file. A part that cannot be kept is read from the
-// bucket again. A spool is not safe for concurrent use.
+// in a rebuild. Manifests can take gigabytes, so the parts are kept in an unlinked file. A full disk must not stop a recovery, so a part
+// that cannot be kept is read from the bucket again. A spool is not safe for concurrent use.
 type spool struct {
 	manifest.Bucket
-	file  *os.File // nil if it could not be created; its methods then fail
-	size  int64
-	parts map[string]*io.SectionReader
+	log    *slog.Logger
+	file   *os.File
+	failed bool // the file could not be created or written, and takes no more parts
+	size   int64
+	parts  map[string]*io.SectionReader
 }
 
 func newSpool(b manifest.Bucket, dir string, log *slog.Logger) *spool {
@@ -25,10 +26,16 @@ func newSpool(b manifest.Bucket, dir string, log *slog.Logger) *spool {
 	if err == nil {
 		err = os.Remove(file.Name())
 	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) { // a recovery from the bucket alone may have no directory yet
-		log.Warn("cannot create a temporary file for the manifests", "err", err)
+	s := &spool{Bucket: b, log: log, file: file, parts: map[string]*io.SectionReader{}}
+	if err != nil {
+		s.fail(err)
 	}
-	return &spool{Bucket: b, file: file, parts: map[string]*io.SectionReader{}}
+	return s
+}
+
+func (s *spool) fail(err error) {
+	s.failed = true
+	s.log.Warn("cannot keep a temporary copy of the manifests; the rebuild must be repeated if another node replaces one meanwhile", "err", err)
 }
 
 func (s *spool) Manifest(ctx context.Context, name string) ([]byte, error) {
@@ -39,13 +46,16 @@ func (s *spool) Manifest(ctx context.Context, name string) ([]byte, error) {
 		}
 	}
 	content, err := s.Bucket.Manifest(ctx, name)
+	if err != nil || s.failed {
+		return content, err
+	}
+	n, err := s.file.WriteAt(content, s.size)
 	if err != nil {
-		return nil, err
+		s.fail(err)
+		return content, nil
 	}
-	if n, err := s.file.WriteAt(content, s.size); err == nil {
-		s.parts[name] = io.NewSectionReader(s.file, s.size, int64(n))
-		s.size += int64(n)
-	}
+	s.parts[name] = io.NewSectionReader(s.file, s.size, int64(n))
+	s.size += int64(n)
 	return content, nil
 }
 

@@ -1,63 +1,94 @@
 package recovery
 
 import (
-	"context"
+	"bytes"
 	"errors"
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/bucket"
 	"github.com/weirstor/weir/raftstore/bucket/buckettest"
 	"github.com/weirstor/weir/raftstore/manifest"
+	"github.com/weirstor/weir/raftstore/meta"
 )
 
-type watchedBucket struct {
-	manifest.Bucket
-	beforeRead func()
+// bucketWithManifest returns a bucket in which one group has a manifest with the points "first".
+func bucketWithManifest(t *testing.T, client bucket.Client) *bucket.Bucket {
+	t.Helper()
+	b, err := bucket.New(bucket.Options{Client: client, Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Tries: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	replaceManifest(t, b, "first")
+	return b
 }
 
-func (b watchedBucket) Manifest(ctx context.Context, name string) ([]byte, error) {
-	b.beforeRead()
-	return b.Bucket.Manifest(ctx, name)
+func replaceManifest(t *testing.T, b *bucket.Bucket, points string) {
+	t.Helper()
+	var about bytes.Buffer
+	if _, err := meta.New().WriteTo(&about); err != nil {
+		t.Fatal(err)
+	}
+	w, err := manifest.NewWriter(t.Context(), b, ident.GroupID{UUID: ident.UUID{2}}, ident.UUID{3}, nil)
+	if err == nil {
+		_, err = io.WriteString(w, points)
+		err = errors.Join(err, w.Finish(about.Bytes()))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openPoints returns the stream from which a rebuild reads the points of the bucket's only group.
+func openPoints(t *testing.T, b *bucket.Bucket, dir string, log *slog.Logger) io.Reader {
+	t.Helper()
+	p, err := openManifests(t.Context(), b, dir, nil, false, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.close)
+	if len(p.index) != 1 {
+		t.Fatalf("opened %d manifests; unreadable: %v", len(p.index), p.unreadable)
+	}
+	return p.index[0].In
 }
 
 // Another node replaces a manifest before its first or second part is read, and again before the rebuild uses it.
 func TestManifestIsReplacedDuringARebuild(t *testing.T) {
 	for replacedAt := 1; replacedAt <= 2; replacedAt++ {
-		b, err := bucket.New(bucket.Options{Client: buckettest.New(), Cluster: ident.ClusterID{UUID: ident.UUID{1}}, Tries: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		g, dir, reads := ident.GroupID{UUID: ident.UUID{2}}, t.TempDir(), 0
-		replace := func(content string) {
-			w, err := manifest.NewWriter(t.Context(), b, g, ident.UUID{3}, nil)
-			if err == nil {
-				_, err = io.WriteString(w, content)
-				err = errors.Join(err, w.Finish([]byte(content)))
+		client, dir, reads := buckettest.New(), t.TempDir(), 0
+		b := bucketWithManifest(t, client)
+		client.Fault(func(call, name string) error {
+			if call == "get" && strings.Contains(name, "/past/") {
+				if reads++; reads == replacedAt {
+					replaceManifest(t, b, "second")
+				}
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		replace("first")
-		p := &manifests{spool: newSpool(watchedBucket{b, func() {
-			if reads++; reads == replacedAt {
-				replace("second")
-			}
-		}}, dir, slog.Default())}
-		t.Cleanup(p.close)
-		if err := p.open(t.Context(), g, false); err != nil {
-			t.Fatal(err)
-		}
-		replace("third")
-		if points, err := io.ReadAll(p.readers[0]); err != nil || string(points) != "second" || string(p.readers[0].About) != "second" {
-			t.Errorf("the manifest has the points %q and the description %q: %v", points, p.readers[0].About, err)
+			return nil
+		})
+		in := openPoints(t, b, dir, slog.Default())
+		replaceManifest(t, b, "third")
+		if points, err := io.ReadAll(in); err != nil || string(points) != "second" {
+			t.Errorf("the manifest has the points %q: %v", points, err)
 		}
 		if left, _ := os.ReadDir(dir); len(left) > 0 {
 			t.Errorf("a crash would leave %v", left)
 		}
+	}
+}
+
+func TestRebuildContinuesWithoutATemporaryFile(t *testing.T) {
+	var log strings.Builder
+	in := openPoints(t, bucketWithManifest(t, buckettest.New()), filepath.Join(t.TempDir(), "missing"), slog.New(slog.NewTextHandler(&log, nil)))
+	if points, err := io.ReadAll(in); err != nil || string(points) != "first" {
+		t.Errorf("the manifest has the points %q: %v", points, err)
+	}
+	if strings.Count(log.String(), "cannot keep a temporary copy") != 1 {
+		t.Errorf("the log should have one warning:\n%s", &log)
 	}
 }
