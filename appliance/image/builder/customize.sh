@@ -31,10 +31,18 @@ grep -v '^#' "$here/removed" | while read -r path; do
 	rm -rf "$root"/$path # may be a pattern
 done
 chroot "$root" passwd -q -l root
+# The image also has files of packages that are not installed in it: the kernel, and the build host's BusyBox and GRUB.
+from_host=(busybox-static grub-efi-amd64-bin grub-pc-bin)
+install -D -m 644 "$work/kernel/usr/share/doc/$kernel/copyright" "$root/usr/share/doc/$kernel/copyright"
+for package in "${from_host[@]}"; do
+	install -D -m 644 "/usr/share/doc/$package/copyright" "$root/usr/share/doc/$package/copyright"
+done
+columns='${Package}\t${Version}\t${Architecture}\t${source:Package}\n'
 {
-	chroot "$root" dpkg-query -W -f '${Package}\t${Version}\t${Architecture}\t${source:Package}\n'
+	chroot "$root" dpkg-query -W -f "$columns"
+	dpkg-query -W -f "$columns" "${from_host[@]}"
 	for deb in "$work"/debs/*.deb; do
-		dpkg-deb -W --showformat='${Package}\t${Version}\t${Architecture}\t${source:Package}\n' "$deb"
+		dpkg-deb -W --showformat="$columns" "$deb"
 	done
 } | sort -u >"$work/packages"
 rm -rf "$root"/var/cache/apt/* "$root"/var/lib/apt/lists/* "$root"/var/log/* "$root"/var/cache/ldconfig/aux-cache "$root"/tmp/* "$root"/var/cache/debconf/*-old "$root"/var/lib/dpkg/*-old
