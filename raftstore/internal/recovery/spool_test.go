@@ -17,6 +17,8 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 )
 
+var testGroup = ident.GroupID{UUID: ident.UUID{2}}
+
 // bucketWithManifest returns a bucket in which one group has a manifest with the points "first".
 func bucketWithManifest(t *testing.T, client bucket.Client) *bucket.Bucket {
 	t.Helper()
@@ -34,14 +36,31 @@ func replaceManifest(t *testing.T, b *bucket.Bucket, points string) {
 	if _, err := meta.New().WriteTo(&about); err != nil {
 		t.Fatal(err)
 	}
-	w, err := manifest.NewWriter(t.Context(), b, ident.GroupID{UUID: ident.UUID{2}}, ident.UUID{3}, nil)
+	writeManifest(t, b, points, about.Bytes())
+}
+
+func writeManifest(t *testing.T, b *bucket.Bucket, points string, about []byte) {
+	t.Helper()
+	w, err := manifest.NewWriter(t.Context(), b, testGroup, ident.UUID{3}, nil)
 	if err == nil {
 		_, err = io.WriteString(w, points)
-		err = errors.Join(err, w.Finish(about.Bytes()))
+		err = errors.Join(err, w.Finish(about))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// beforeRead calls f before the nth read of a part of a manifest.
+func beforeRead(client *buckettest.Memory, n int, f func()) {
+	client.Fault(func(call, name string) error {
+		if call == "get" && strings.Contains(name, "/past/") {
+			if n--; n == 0 {
+				f()
+			}
+		}
+		return nil
+	})
 }
 
 // openPoints returns the stream from which a rebuild reads the points of the bucket's only group.
@@ -61,16 +80,9 @@ func openPoints(t *testing.T, b *bucket.Bucket, dir string, log *slog.Logger) io
 // Another node replaces a manifest before its first or second part is read, and again before the rebuild uses it.
 func TestManifestIsReplacedDuringARebuild(t *testing.T) {
 	for replacedAt := 1; replacedAt <= 2; replacedAt++ {
-		client, dir, reads := buckettest.New(), t.TempDir(), 0
+		client, dir := buckettest.New(), t.TempDir()
 		b := bucketWithManifest(t, client)
-		client.Fault(func(call, name string) error {
-			if call == "get" && strings.Contains(name, "/past/") {
-				if reads++; reads == replacedAt {
-					replaceManifest(t, b, "second")
-				}
-			}
-			return nil
-		})
+		beforeRead(client, replacedAt, func() { replaceManifest(t, b, "second") })
 		in := openPoints(t, b, dir, slog.Default())
 		replaceManifest(t, b, "third")
 		if points, err := io.ReadAll(in); err != nil || string(points) != "second" {
@@ -90,5 +102,21 @@ func TestRebuildContinuesWithoutATemporaryFile(t *testing.T) {
 	}
 	if strings.Count(log.String(), "cannot keep a temporary copy") != 1 {
 		t.Errorf("the log should have one warning:\n%s", &log)
+	}
+}
+
+func TestDescriptionComesFromTheSameManifestAsThePoints(t *testing.T) {
+	for replacedAt := 1; replacedAt <= 2; replacedAt++ {
+		client := buckettest.New()
+		b := bucketWithManifest(t, client)
+		beforeRead(client, replacedAt, func() { writeManifest(t, b, "second", []byte("second")) })
+		p := &manifests{spool: newSpool(b, t.TempDir(), slog.Default())}
+		t.Cleanup(p.close)
+		if err := p.open(t.Context(), testGroup, false); err != nil {
+			t.Fatal(err)
+		}
+		if points, err := io.ReadAll(p.readers[0]); err != nil || string(points) != "second" || string(p.readers[0].About) != "second" {
+			t.Errorf("the manifest has the points %q and the description %q: %v", points, p.readers[0].About, err)
+		}
 	}
 }
