@@ -5,5 +5,5 @@ import "embed"
 
 // Manual holds the Markdown pages, under the paths that they have in this directory.
 //
-//go:embed *.md guide/*.md runbooks/*.md decisions/*.md formats/*.md
+//go:embed *.md guide/*.md reference/*.md runbooks/*.md decisions/*.md formats/*.md
 var Manual embed.FS

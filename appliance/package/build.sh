@@ -24,7 +24,7 @@ install -D -m 644 "$here/deb/lintian-overrides" "$tree/usr/share/lintian/overrid
 
 doc=$tree/usr/share/doc/weir man=$tree/usr/share/man/man1
 install -D -m 644 -t "$doc" "$here/deb/copyright" "$top"/{CHANGELOG,SECURITY}.md "$top"/docs/*.md
-for dir in decisions formats guide images runbooks; do
+for dir in decisions formats guide images reference runbooks; do
 	install -D -m 644 -t "$doc/$dir" "$top/docs/$dir"/*
 done
 # Unlike in the source tree, these two pages are in the manual's directory.
