@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 )
 
 // Root returns the root of the source tree that the working directory lies in.
@@ -36,6 +37,15 @@ func Build(ctx context.Context) (string, error) {
 	root, err := Root()
 	if err != nil {
 		return "", err
+	}
+	// Plain go test runs packages in parallel. With the lock, only the first one writes the binary.
+	lock, err := os.Open(root)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = lock.Close() }()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return "", fmt.Errorf("locking %s: %w", root, err)
 	}
 	binary := filepath.Join(root, "bin", "weir")
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", binary, "./cmd/weir")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -98,8 +97,6 @@ func setEnvironment() error {
 		// One build mode lets the product, the linters and the tests share the build cache.
 		"CGO_ENABLED": "0",
 		"GOFLAGS":     os.Getenv("GOFLAGS") + " -trimpath",
-		// Programs such as mkfs.ext4 work on files without root, but are not in an ordinary user's path.
-		"PATH": os.Getenv("PATH") + string(filepath.ListSeparator) + "/usr/sbin",
 		// By default, a process with the race detector sleeps for a second when it exits.
 		"GORACE": "atexit_sleep_ms=0 " + os.Getenv("GORACE"),
 	}

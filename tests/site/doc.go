@@ -41,5 +41,5 @@
 // with the programs of Debian 13:
 //
 //	go run ./tests/runner -full -race=false -count 4 -run ChangingSite ./tests/site -- -round-trips 25 -operations 0 -accidents 0
-//	go test ./tests/site -v -timeout 0 -operations 1000 -root "$PWD/build/next-clients/root"
+//	go test ./tests/site -run ChangingSite -v -timeout 0 -operations 1000 -root "$PWD/build/next-clients/root"
 package site

@@ -6,6 +6,8 @@
 //   - The full tier is `make test-full`. It runs every test at full length without the race detector, and with -short under it.
 //   - The soak tier is the first part of `make soak`. It has only runs with the race detector, including the slow ones.
 //
+// Plain `go test` runs the tests of the quick tier, or those that -run selects from any tier. Package testenv arranges that.
+//
 // The race detector is used only for packages that start goroutines. The doc comment of a test may have one directive for its
 // tier, and one for the race detector:
 //

@@ -33,7 +33,6 @@ func TestLabels(t *testing.T) {
 				t.Fatal(err)
 			}
 			if x.make != nil {
-				t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin")
 				testenv.Need(t, x.make[0])
 				if out, err := exec.Command(x.make[0], append(x.make[1:], path)...).CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)

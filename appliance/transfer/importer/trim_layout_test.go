@@ -28,7 +28,7 @@ func (c *countedDiscards) Discard(r target.Range) error {
 }
 
 // layoutShell defines the steps from which the cases build the image "disk". Each file system is made in "fs" and holds /file.
-const layoutShell = `PATH=$PATH:/usr/sbin
+const layoutShell = `
 ntfs() { truncate -s 8M fs; mkntfs -qFQ fs; ntfscp fs root/file file; }
 ext4() { mkfs.ext4 -qF -b 1024 -g 2048 -d root "$@" fs 8M; }
 xfs() { printf 'x\n0 0\nd--755 0 0\nfile ---644 0 0 root/file\n$\n' >proto; truncate -s 300M fs; mkfs.xfs -q -p proto fs; }

@@ -54,9 +54,7 @@ func Tool(t testing.TB, debian, name string, args ...string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
-		if path, err = exec.LookPath("/usr/sbin/" + name); err != nil {
-			testenv.Missing(t, "needs %s of the Debian package %s", name, debian)
-		}
+		testenv.Missing(t, "needs %s of the Debian package %s", name, debian)
 	}
 	out, err := exec.Command(path, args...).CombinedOutput()
 	var exit *exec.ExitError

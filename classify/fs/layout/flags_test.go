@@ -2,11 +2,11 @@ package layout
 
 import (
 	"encoding/binary"
-	"os/exec"
 	"testing"
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/fstest"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 const flagsImageBytes = 320 << 20
@@ -66,18 +66,16 @@ func TestUnknownFlags(t *testing.T) {
 
 // Unsupported formats, each created by its own tool, are recognized by name.
 func TestNamed(t *testing.T) {
-	for _, c := range []struct{ kind, debian, tool, script string }{
-		{"fat", "dosfstools", "mkfs.vfat", `mkfs.vfat -F 32 "$0"`},
-		{"fat", "dosfstools", "mkfs.vfat", `mkfs.vfat -F 16 "$0"`},
-		{"btrfs", "btrfs-progs", "mkfs.btrfs", `mkfs.btrfs -q "$0"`},
-		{"swap", "util-linux", "mkswap", `mkswap "$0"`},
-		{"luks", "cryptsetup-bin", "cryptsetup", `echo x | cryptsetup -q luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000 --luks2-keyslots-size 1M --offset 4096 "$0" -`},
-		{"ext4", "e2fsprogs", "mkfs.ext4", `mkfs.ext4 -q -F "$0" 400M`}, // a truncated copy
+	for _, c := range []struct{ kind, tool, script string }{
+		{"fat", "mkfs.vfat", `mkfs.vfat -F 32 "$0"`},
+		{"fat", "mkfs.vfat", `mkfs.vfat -F 16 "$0"`},
+		{"btrfs", "mkfs.btrfs", `mkfs.btrfs -q "$0"`},
+		{"swap", "mkswap", `mkswap "$0"`},
+		{"luks", "cryptsetup", `echo x | cryptsetup -q luksFormat --pbkdf pbkdf2 --pbkdf-force-iterations 1000 --luks2-keyslots-size 1M --offset 4096 "$0" -`},
+		{"ext4", "mkfs.ext4", `mkfs.ext4 -q -F "$0" 400M`}, // a truncated copy
 	} {
 		t.Run(c.kind, func(t *testing.T) {
-			if _, err := exec.LookPath(c.tool); err != nil {
-				fstest.Tool(t, c.debian, c.tool) // says what to install
-			}
+			testenv.Need(t, c.tool)
 			path := fstest.Empty(t, flagsImageBytes)
 			fstest.Tool(t, "dash", "sh", "-ec", c.script, path)
 			if got := replayed(t, fstest.Open(t, path)).Name(); got != c.kind+" (not read)" {

@@ -1,0 +1,3 @@
+package auth
+
+import _ "github.com/weirstor/weir/tests/testenv" // makes plain go test skip the slower tiers
