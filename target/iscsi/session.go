@@ -3,6 +3,7 @@ package iscsi
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -98,6 +99,7 @@ func (s *Server) attach(c *conn, dev target.Device, info TargetInfo) error {
 	}
 	c.nexus = unit.Attach(c.id.port())
 	c.nexus.WatchInitiator(c.hungUp)
+	c.nexus.SetPeers(c.copyPeers)
 	c.queue, _ = dev.(target.Queuer)
 	if containsName(info.Access.ReadOnly, c.id.initiator) || c.attached != nil && c.attached.ReadOnly() {
 		c.nexus.ReadOnly()
@@ -133,6 +135,9 @@ func (s *Server) register(c *conn, key sessionKey) error {
 
 // leave removes c from the server's tables and detaches its nexus. It also discards the unit if that is now idle.
 func (s *Server) leave(c *conn) {
+	if c.nexus != nil {
+		c.nexus.EndCopies()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.mu.conns, c)
@@ -214,16 +219,35 @@ func (s *Server) dropSessions(u *scsi.Unit) {
 	}
 }
 
-// peer returns the unit with the given ID if the initiator port has a session to it, and otherwise nil.
-func (s *Server) peer(port string, id [16]byte) *scsi.Unit {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for key, c := range s.mu.sessions {
-		if key.port == port && c.info.ID == id && c.nexus != nil {
-			return c.nexus.Unit()
+// copyPeers returns the nexuses through which an EXTENDED COPY of c may reach other units.
+func (c *conn) copyPeers() (peers []*scsi.Nexus) {
+	c.srv.mu.Lock()
+	defer c.srv.mu.Unlock()
+	for _, other := range c.srv.mu.sessions {
+		if other.nexus != nil && c.couldLogInAs(other) {
+			peers = append(peers, other.nexus)
 		}
 	}
-	return nil
+	return peers
+}
+
+// couldLogInAs reports whether c has presented everything that admitted other. The name alone is not enough, because any client can
+// claim it. The ISID does not count, because initiators choose a new one for each session.
+func (c *conn) couldLogInAs(other *conn) bool {
+	sameHost := strings.EqualFold(c.id.initiator, other.id.initiator) && c.remoteHost() == other.remoteHost()
+	knowsSecret := other.user == "" || c.credential() == other.credential()
+	return sameHost && knowsSecret
+}
+
+func (c *conn) remoteHost() string {
+	host, _, _ := net.SplitHostPort(c.nc.RemoteAddr().String())
+	return host
+}
+
+// credential returns the CHAP name and secret with which c logged in.
+func (c *conn) credential() Credential {
+	secret, _ := c.info.Access.secret(c.user)
+	return Credential{Name: c.user, Secret: secret}
 }
 
 // exposedUnit pairs a logical unit with the device behind it.
@@ -240,7 +264,7 @@ func (s *Server) unitLocked(dev target.Device, info TargetInfo) (*scsi.Unit, err
 	}
 	unit, err := scsi.NewUnit(dev, scsi.Identity{ID: info.ID, Serial: info.Serial, Name: info.IQN, Unit: info.Unit, Revision: "0001",
 		PortGroup: ourPortGroup, Removable: info.Removable, Persistent: s.opt.Reservations, Modes: s.opt.Modes,
-		SaveAll: s.opt.SaveAllReservations, AtomicMax: info.AtomicMax, Peer: s.peer})
+		SaveAll: s.opt.SaveAllReservations, AtomicMax: info.AtomicMax})
 	if err != nil {
 		return nil, err
 	}

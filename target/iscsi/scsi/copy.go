@@ -30,7 +30,7 @@ type copyStatus struct {
 
 // segment is a decoded block-to-block segment descriptor (SPC-4, section 6.4.6.2). Offsets and size are in bytes.
 type segment struct {
-	from, to       *Unit
+	from, to       *Nexus
 	src, dst, size int64
 }
 
@@ -106,23 +106,23 @@ func (op *Op) copyLists(out []byte) (targets, segments []byte, ok bool) {
 // of range.
 func (op *Op) segment(b, targets []byte) (segment, bool) {
 	s := segment{
-		from: op.copyUnit(targets, binary.BigEndian.Uint16(b[4:])),
-		to:   op.copyUnit(targets, binary.BigEndian.Uint16(b[6:])),
+		from: op.copyNexus(targets, binary.BigEndian.Uint16(b[4:]), accessRead),
+		to:   op.copyNexus(targets, binary.BigEndian.Uint16(b[6:]), accessWrite),
 	}
-	if s.from == nil || s.to == nil || !s.from.allows(op.nexus.port, accessRead) ||
-		op.nexus.reader || !s.to.allows(op.nexus.port, accessWrite) {
+	if s.from == nil || s.to == nil {
 		return s, op.fail(CopyTargetNotReachable)
 	}
-	count := s.from // the DC bit selects whose block size the length is counted in
+	from, to := s.from.unit, s.to.unit
+	count := from // the DC bit selects whose block size the length is counted in
 	if b[1]&0x02 != 0 {
-		count = s.to
+		count = to
 	}
 	src, dst := binary.BigEndian.Uint64(b[12:]), binary.BigEndian.Uint64(b[20:])
 	s.size = int64(binary.BigEndian.Uint16(b[10:])) * int64(count.blockSize)
-	if !s.from.holds(src, s.size) || !s.to.holds(dst, s.size) {
+	if !from.holds(src, s.size) || !to.holds(dst, s.size) {
 		return s, op.fail(CopyTargetNotReachable)
 	}
-	s.src, s.dst = int64(src)*int64(s.from.blockSize), int64(dst)*int64(s.to.blockSize)
+	s.src, s.dst = int64(src)*int64(from.blockSize), int64(dst)*int64(to.blockSize)
 	return s, true
 }
 
@@ -132,89 +132,47 @@ func (u *Unit) holds(lba uint64, n int64) bool {
 	return n%int64(u.blockSize) == 0 && lba <= blocks && uint64(n/int64(u.blockSize)) <= blocks-lba
 }
 
-// allows reports whether an initiator port may have access a to the unit. It considers reservations, an ejected medium,
-// and write protection, including that of the port's own nexus.
-func (u *Unit) allows(port string, a access) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if r := u.mu.reserver; (r != nil && r.port != port) || u.mu.pr.conflicts(port, a) || u.mu.ejected {
-		return false
-	}
-	return a != accessWrite || (!u.dev.ReadOnly() && !u.modes.protect.Load() && !u.readerLocked(port))
-}
-
-// readerLocked reports whether an initiator port may only read.
-func (u *Unit) readerLocked(port string) bool {
-	for n := range u.mu.nexuses {
-		if n.port == port && n.reader {
-			return true
-		}
-	}
-	return false
-}
-
-// copyUnit returns the unit that a target descriptor's designator names (SPC-4, section 6.4.5.3), or nil if the
-// initiator cannot reach such a unit on this server.
-func (op *Op) copyUnit(targets []byte, index uint16) *Unit {
-	if int(index) >= len(targets)/copyTargetLen {
-		return nil
-	}
-	d := targets[int(index)*copyTargetLen+4:][:24]
-	kind, n := d[1]&0x0f, int(d[3])
-	if n > 20 {
-		return nil
-	}
-	own := op.nexus.unit
-	name := d[4 : 4+n]
-	if slices.ContainsFunc(own.shortNames(), func(s shortName) bool { return s.kind == kind && slices.Equal(s.name, name) }) {
-		return own
-	}
-	if kind == 0x0a && n == 18 && own.id.Peer != nil {
-		return own.id.Peer(op.nexus.port, [16]byte(name[2:]))
-	}
-	return nil
-}
-
-// shortName is a designator that fits a target descriptor.
-type shortName struct {
-	kind byte
-	name []byte
-}
-
-func (u *Unit) shortNames() []shortName {
-	naa := u.id.ID
-	naa[0] = 0x30 | naa[0]&0x0f // NAA 3h: locally assigned
-	return []shortName{{0x03, naa[:8]}, {0x0a, append([]byte{0x10, 0}, u.id.ID[:]...)}}
-}
-
 // copySegment copies s in chunks. Within one unit it copies backward if the destination lies after the source, so that
 // no chunk overwrites data that has not been read yet.
 func (op *Op) copySegment(s segment) bool {
 	buf := scratch.Get().(*[step]byte)
 	defer scratch.Put(buf)
-	backward := s.from == s.to && s.src < s.dst
+	backward := s.from.unit == s.to.unit && s.src < s.dst
 	for done := int64(0); done < s.size; done += step {
 		n := min(step, s.size-done)
 		at := done
 		if backward {
 			at = s.size - done - n
 		}
-		if op.aborted.Load() || !op.copyStep(s, at, buf[:n]) {
+		if op.aborted.Load() || !op.copyRead(s.from, buf[:n], s.src+at) || !op.copyWrite(s.to, buf[:n], s.dst+at) {
 			return false
 		}
 	}
 	return true
 }
 
-func (op *Op) copyStep(s segment, at int64, buf []byte) bool {
-	if err := s.from.dev.ReadAt(buf, s.src+at); err != nil {
-		op.fault(err, UnrecoveredReadError, s.src+at)
+func (op *Op) copyRead(from *Nexus, buf []byte, off int64) bool {
+	if !from.beginCopyStep(accessRead) {
+		return op.fail(CopyTargetNotReachable)
+	}
+	defer from.endCopyStep()
+	if err := from.unit.dev.ReadAt(buf, off); err != nil {
+		op.fault(err, UnrecoveredReadError, off)
 		return false
 	}
-	s.to.ranges.lock(&op.span, s.dst+at, int64(len(buf)), false)
-	defer s.to.ranges.unlock(&op.span)
-	if err := op.nexus.writeAt(s.to.dev, buf, s.dst+at, !s.to.modes.cache.Load()); err != nil {
-		op.fault(err, WriteError, s.dst+at)
+	return true
+}
+
+func (op *Op) copyWrite(to *Nexus, buf []byte, off int64) bool {
+	if !to.beginCopyStep(accessWrite) {
+		return op.fail(CopyTargetNotReachable)
+	}
+	defer to.endCopyStep()
+	u := to.unit
+	u.ranges.lock(&op.span, off, int64(len(buf)), false)
+	defer u.ranges.unlock(&op.span)
+	if err := op.nexus.writeAt(u.dev, buf, off, !u.modes.cache.Load()); err != nil {
+		op.fault(err, WriteError, off)
 		return false
 	}
 	return true

@@ -116,7 +116,7 @@ func (op *Op) modeValues() bool {
 // deviceSpecific returns the device-specific parameter byte, with the WP and DPOFUA bits (SBC-3, section 6.5.1).
 func (n *Nexus) deviceSpecific() byte {
 	b, u := byte(0x10), n.unit
-	if n.reader || u.dev.ReadOnly() || u.modes.protect.Load() {
+	if n.WriteProtected() || u.modes.protect.Load() {
 		b |= 0x80
 	}
 	return b

@@ -2,6 +2,7 @@ package scsi
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 )
 
@@ -17,6 +18,12 @@ type Nexus struct {
 	size    atomic.Int64 // device size in bytes as last announced to the initiator
 	reader  bool         // the nexus is read-only; set before the first command, with unit.mu held
 	hungUp  func() bool  // may be nil
+
+	peers     func() []*Nexus // may be nil
+	copySteps struct {
+		sync.RWMutex // held for reading while an EXTENDED COPY reads or writes through this nexus
+		ended        bool
+	}
 
 	// Guarded by unit.mu.
 	attentions []Code
@@ -42,7 +49,15 @@ func (n *Nexus) ReadOnly() {
 func (n *Nexus) WatchInitiator(hungUp func() bool) { n.hungUp = hungUp }
 
 // WriteProtected reports whether the unit is write-protected for this nexus, or for all.
-func (n *Nexus) WriteProtected() bool { return n.reader || n.unit.dev.ReadOnly() }
+func (n *Nexus) WriteProtected() bool {
+	if dev, ok := n.unit.dev.(fenceable); ok && dev.Fenced() {
+		return true
+	}
+	return n.reader || n.unit.dev.ReadOnly()
+}
+
+// fenceable is implemented by devices that know in advance whether writes fail with target.ErrFenced.
+type fenceable interface{ Fenced() bool }
 
 // Detach ends the nexus and releases its RESERVE(6) reservation and its prevention of medium removal (SPC-2, section
 // 5.5.1; SAM-5, section 6.3.4). Persistent reservations remain.

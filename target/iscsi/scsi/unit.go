@@ -38,10 +38,6 @@ type Identity struct {
 	// AtomicMax is the largest WriteAt, in bytes, that the device keeps atomic across a loss of power. If it is 0,
 	// WRITE ATOMIC is not offered.
 	AtomicMax int
-
-	// Peer returns the unit with the given ID, for EXTENDED COPY. It returns nil unless initiatorPort has a session to
-	// that unit. If Peer is nil, copies are possible only within the unit.
-	Peer func(initiatorPort string, id [16]byte) *Unit
 }
 
 // Bits of Unit.gate, one for each condition that can block a command. If none is set, commands are admitted without

@@ -172,12 +172,9 @@ func TestExtendedCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, a, b := unit(t, src, scsi.Identity{ID: [16]byte{8}, Peer: func(port string, id [16]byte) *scsi.Unit {
-		if port == "iqn.a,i,0x1" && id == [16]byte{9} {
-			return other
-		}
-		return nil
-	}})
+	_, a, b := unit(t, src, scsi.Identity{ID: [16]byte{8}})
+	peer := other.Attach("iqn.a,i,0x2")
+	a.SetPeers(func() []*scsi.Nexus { return []*scsi.Nexus{peer} })
 	content := make([]byte, mib)
 	for i := range content {
 		content[i] = byte(i >> 9)
@@ -204,7 +201,10 @@ func TestExtendedCopy(t *testing.T) {
 		t.Errorf("the other unit holds something else (%v)", err)
 	}
 	want(t, "without a session", do(b, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{10, 20, 30})), scsi.CopyTargetNotReachable)
-	other.Attach("iqn.a,i,0x1").ReadOnly()
+	peer.EndCopies()
+	want(t, "after the session", do(a, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{0, 20, 30})), scsi.CopyTargetNotReachable)
+	peer = other.Attach("iqn.a,i,0x3")
+	peer.ReadOnly()
 	want(t, "to one that it may only read", do(a, []byte{0: 0x83, 13: 108}, copyList(8, 9, [3]uint16{0, 20, 30})), scsi.CopyTargetNotReachable)
 	if err := dst.ReadAt(got, 20*512); err != nil || !bytes.Equal(got, content[10*512:40*512]) {
 		t.Errorf("a unit that the initiator may only read was written to (%v)", err)
