@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,9 @@ func (h *Handle) BlockSize() int { return h.Volume().BlockSize() }
 
 // ReadOnly implements target.Device.
 func (h *Handle) ReadOnly() bool { return false }
+
+// Fenced reports whether writes fail with target.ErrFenced. The iSCSI target then reports write protection.
+func (h *Handle) Fenced() bool { return errors.Is(h.Volume().group.Err(), target.ErrFenced) }
 
 // Waiting implements target.Queuer.
 func (h *Handle) Waiting() bool { return h.gate.busy.Load() || h.Volume().Waiting() }
