@@ -26,11 +26,19 @@ const manualIndex = "guide.md"
 // movedPages keeps the links in alerts, bookmarks and Prometheus rules of earlier releases working.
 var movedPages = map[string]string{
 	"format.md":                 "formats/README.md",
+	"guide/commands.md":         "reference/commands.md",
+	"guide/configuration.md":    "reference/configuration.md",
+	"guide/defaults.md":         "guide/retention.md",
 	"guide/failover.md":         "runbooks/site-lost.md",
 	"guide/failover-earlier.md": "runbooks/site-lost.md",
+	"guide/formats.md":          "reference/images.md",
+	"guide/limits.md":           "reference/limits.md",
+	"guide/machine-status.md":   "reference/machine-status.md",
 	"guide/node-failures.md":    "runbooks/node-failures.md",
 	"guide/outage.md":           "runbooks/outage.md",
+	"guide/sizing.md":           "reference/sizing.md",
 	"guide/tutorial.md":         "guide/many-machines.md",
+	"guide/whole-machine.md":    "guide/tpm.md",
 }
 
 // currentName returns the name that a page of this or an earlier release has now.

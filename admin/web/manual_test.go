@@ -11,6 +11,18 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// printedSections are the sections of the guide to which the messages, pages and alert rules of a release refer.
+var printedSections = []url.URL{
+	{Path: "attach.md", Fragment: "one-writer-at-a-time"},
+	{Path: "console.md", Fragment: "links-to-gateways"},
+	{Path: "disks.md", Fragment: "scrub"},
+	{Path: "monitoring.md", Fragment: "set-up-a-receiver"},
+	{Path: "points.md", Fragment: "a-schedule-fails"},
+	{Path: "protect.md", Fragment: "when-there-is-no-new-recovery-point"},
+	{Path: "troubleshooting.md", Fragment: "a-group-that-is-read-only"},
+	{Path: "troubleshooting.md", Fragment: "lag-grows"},
+}
+
 // Every link that can be reached from the index of the manual leads to a page and a heading that the daemon itself serves.
 func TestManualWorksOffline(t *testing.T) {
 	site := newSite(t, &fake{status: manyGroups(1)})
@@ -40,6 +52,10 @@ func TestManualWorksOffline(t *testing.T) {
 	visit("the navigation", &url.URL{Path: api.ManualPath})
 	for old := range movedPages {
 		visit("an earlier release", &url.URL{Path: api.ManualPath + old})
+	}
+	for _, section := range printedSections {
+		section.Path = api.ManualPath + "guide/" + section.Path
+		visit("a released message", &section)
 	}
 	for format := range strings.FieldsSeq("admin clone index keys lending meta mirror pack pair recovery rounds store token trace vm write-log") {
 		visit("release 0.3.0", &url.URL{Path: api.ManualPath + "format-" + format + ".md"})

@@ -12,7 +12,7 @@ import (
 	"github.com/weirstor/weir/admin/strict"
 )
 
-const referencePage = "../../docs/guide/configuration.md"
+const referencePage = "../../docs/reference/configuration.md"
 
 // TestReference holds the page about the configuration file to the keys that there are.
 func TestReference(t *testing.T) {

@@ -72,7 +72,7 @@ func TestExitCodeOfHealth(t *testing.T) {
 
 // The guide and --help name every exit code.
 func TestExitCodesAreDocumented(t *testing.T) {
-	b, err := os.ReadFile("../../docs/guide/commands.md")
+	b, err := os.ReadFile("../../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}

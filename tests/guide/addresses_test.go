@@ -29,19 +29,17 @@ connect client 10.9.20.5; connect client 10.9.20.6; connect copy5 192.0.2.2; con
 eval "$3"
 nft list ruleset; ip link show type bridge`
 
-// TestGuideOtherAddresses runs the commands of a section of machines.md, with a client and two copies in network namespaces.
+// TestGuideOtherAddresses runs the commands of addresses.md, with a client and two copies in network namespaces.
 func TestGuideOtherAddresses(t *testing.T) {
 	testenv.NeedRoot(t, "create network namespaces")
 	testenv.Need(t, "nft", "ip", "busybox", "unshare")
-	page, err := os.ReadFile("../../docs/guide/machines.md")
+	page, err := os.ReadFile("../../docs/guide/addresses.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Reach the copies under other addresses\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	blocks := regexp.MustCompile(`(?m)(^ {4}.*\n)+`).FindAllString(section, -1)
+	blocks := regexp.MustCompile(`(?m)(^ {4}.*\n)+`).FindAllString(string(page), -1)
 	if len(blocks) != 3 {
-		t.Fatalf("the section has %d blocks of commands, want 3", len(blocks))
+		t.Fatalf("the page has %d blocks of commands, want 3", len(blocks))
 	}
 	args := []string{"unshare", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", translationScript, "sh"}
 	for _, block := range blocks {

@@ -55,7 +55,6 @@ func TestGuideFromThePackage(t *testing.T) {
 	source.inGuest("db", "echo mistake >>/history")
 	page.Replace("TIME", "good")
 	next("restore")
-	next("virsh start")
 	source.inGuest("db", "echo restored >>/history; cat /history", "first\nrestored\n")
 	source.run("weir snapshot create db-vda@restored")
 

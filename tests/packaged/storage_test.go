@@ -122,7 +122,7 @@ func (h *host) expectPoint(machine, name string, mark byte) {
 	h.expectMark("-f raw /root/point", mark)
 }
 
-// TestLifeCycleOnEachStorage is the evidence for the table of storage kinds in docs/guide/limits.md. Its VMs share a host and a plan.
+// TestLifeCycleOnEachStorage is the evidence for the table of storage kinds in docs/reference/limits.md. Its VMs share a host and a plan.
 //
 //weir:heavy
 func TestLifeCycleOnEachStorage(t *testing.T) {

@@ -165,7 +165,7 @@ func TestGuideRestoreOfServer(t *testing.T) {
 		t.Error("the half-written disk has partition tables")
 	}
 
-	r := guide.Follow(t, t.Context(), s.binary, "restore.md", "Restore a physical server")
+	r := guide.Follow(t, t.Context(), s.binary, "restore-host.md", "Restore a physical server")
 	r.On("rescue", s.gateway.Data)
 	r.Replace("/dev/nvme0n1", device)
 	restored := r.Run("--disk")

@@ -127,7 +127,7 @@ func TestGuideLocks(t *testing.T) {
 func TestGuideRetention(t *testing.T) {
 	s := startLockSite(t)
 	s.write(1)
-	r := guide.Follow(t, s.ctx, weirBinary, "points.md", "Retention")
+	r := guide.Follow(t, s.ctx, weirBinary, "retention.md", "Set the rule of one group")
 	r.On("", s.gateway.Data)
 	r.Run("retention web")
 	r.AwaitAside("$ weir status", 0, "…", "points reach back to 2026-12-17 23:59:59 (…)", "…")

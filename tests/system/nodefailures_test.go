@@ -260,7 +260,7 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 //
 //weir:full-only
 func TestGuideGrowing(t *testing.T) {
-	m := newMachinePark(t, testContext(t, 4*time.Minute), "cluster.md", "Grow a cluster from `weir up`")
+	m := newMachinePark(t, testContext(t, 4*time.Minute), "nodes.md", "Grow a cluster from `weir up`")
 	m.boot("gw", "up", "--volume", "web:8M", "--disk", "web:raw:"+filepath.Join(m.Dir, "web.img"))
 	m.keep()
 	m.noteDisk()

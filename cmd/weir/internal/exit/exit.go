@@ -7,7 +7,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
-// The exit codes. Help and docs/guide/commands.md list them.
+// The exit codes. Help and docs/reference/commands.md list them.
 const (
 	OK          = 0
 	Failed      = 1
