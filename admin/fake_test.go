@@ -342,6 +342,10 @@ func (f *fake) DropSession(_ context.Context, id string) error {
 	return nil
 }
 
+func (f *fake) ForgetHosts(context.Context, api.ForgetHostsRequest) (api.ForgottenHosts, error) {
+	return api.ForgottenHosts{}, nil
+}
+
 func (f *fake) DecideGroup(_ context.Context, group string, a api.GroupAct) (api.GroupDecision, error) {
 	if group != "main" {
 		return api.GroupDecision{}, fmt.Errorf("%w: group %q", api.ErrNotFound, group)

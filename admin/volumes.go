@@ -35,6 +35,8 @@ type Access interface {
 	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
 	// DropSession ends a session and returns when it is gone.
 	DropSession(ctx context.Context, id string) error
+	// ForgetHosts durably removes disconnected hosts from the record that keeps a volume from being reverted or replaced.
+	ForgetHosts(ctx context.Context, in api.ForgetHostsRequest) (api.ForgottenHosts, error)
 	// Sessions lists the connections of hosts. Like the methods of Overview, it does not block.
 	Sessions() []api.Session
 }
@@ -75,6 +77,9 @@ func volumeRoutes(b Backend) []*route {
 		}),
 		emptyRoute(calls.DropSession, func(ctx context.Context, in calls.OfSession) error {
 			return b.Access.DropSession(ctx, in.Session)
+		}),
+		jsonRoute(calls.ForgetHosts, func(ctx context.Context, in api.ForgetHostsRequest) (api.ForgottenHosts, error) {
+			return b.Access.ForgetHosts(ctx, in)
 		}),
 		jsonRoute(calls.GetWrites, func(ctx context.Context, in calls.OfVolume) (api.Writes, error) {
 			return b.Answers.Writes(ctx, in.Volume)

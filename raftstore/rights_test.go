@@ -164,6 +164,7 @@ func (e *estate) requests() map[string]any {
 		"Clones/ServeClone":      &rpc.ServeCloneRequest{Name: "c", Point: &rpc.Point{Group: volume}},
 		"Witness/Vote":           &rpc.VoteRequest{Gateway: "gw"},
 		"Plans/MovePlan":         &rpc.MovePlanRequest{Gateway: "gw", Plan: "shop"},
+		"Clones/GroupSettings":   &rpc.GroupSettingsRequest{Group: group},
 		"Clones/SetAccess":       &rpc.SetAccessRequest{Group: group},
 		"Clones/FindClone":       clone,
 		"Clones/FillClone":       clone,

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // Access says who may attach a volume. If it has no entries, everybody may. A client must match every kind of entry that its
 // protocol can check. If a protocol can check none of the kinds that are set, the volume is closed to that protocol.
@@ -13,7 +17,12 @@ type Access struct {
 	ReadOnly   bool          `json:"read_only" doc:"nobody may write"`
 	Sharing    bool          `json:"sharing" doc:"several clients may write at a time"`
 	Revision   uint64        `json:"revision" doc:"increases with each change; in a request, it must be the current revision or 0"`
-	LocalOnly  bool          `json:"local_only,omitempty" doc:"the copy of a protected machine has no rules, so other computers are refused; ignored in a request"`
+	LocalOnly  bool          `json:"local_only,omitempty" doc:"other computers are refused, because the copy of a protected machine has no rules, or the rules of a restored volume are lost; ignored in a request"`
+
+	RequireAuth *bool `json:"require_auth,omitempty" doc:"if there are users or tls entries, a protocol that can check neither is closed; absent in a request: unchanged"`
+
+	Protocols []ProtocolAccess `json:"protocols,omitempty" doc:"the effect of the rules on each protocol; ignored in a request"`
+	Warning   string           `json:"warning,omitempty" doc:"one protocol admits hosts without the authentication that the other one requires; ignored in a request"`
 }
 
 // AccessEntry allows one name.
@@ -50,4 +59,51 @@ type Session struct {
 	ReadBytes    uint64    `json:"read_bytes"`
 	WrittenBytes uint64    `json:"written_bytes"`
 	InFlight     int       `json:"in_flight" doc:"commands being carried out; at the NBD server those that arrived together count as one"`
+	Warning      string    `json:"warning,omitempty" doc:"the group is in mode sync, but this client writes without flushing"`
+}
+
+// AttachedHost is a host that may have cached data of a volume.
+type AttachedHost struct {
+	Volume   string    `json:"volume"`
+	Protocol string    `json:"protocol" enum:"nbd,iscsi"`
+	Name     string    `json:"name" doc:"initiator name; for NBD, the address, or unix"`
+	Remote   string    `json:"remote" doc:"address and port, or unix: and the process at a Unix socket"`
+	Since    time.Time `json:"since" doc:"when it attached the volume"`
+	Session  string    `json:"session,omitempty" doc:"absent if the host was disconnected without a logout, and may reconnect by itself"`
+}
+
+// String describes the host for messages.
+func (h AttachedHost) String() string {
+	who := "NBD client at " + h.Remote
+	if h.Protocol == ProtocolISCSI {
+		who = "initiator " + h.Name + " at " + h.Remote
+	}
+	if h.Session == "" {
+		return who + " (disconnected without a logout)"
+	}
+	return who + " (session " + h.Session + ")"
+}
+
+// DescribeHosts returns a sentence that names the first few of hosts, with their volumes.
+func DescribeHosts(hosts []AttachedHost) string {
+	const namedMax = 8
+	var parts []string
+	for _, h := range hosts[:min(len(hosts), namedMax)] {
+		parts = append(parts, fmt.Sprintf("volume %s is attached by %s", h.Volume, h))
+	}
+	if len(hosts) > namedMax {
+		parts = append(parts, fmt.Sprintf("and %d more", len(hosts)-namedMax))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// ForgetHostsRequest states that disconnected hosts have been restarted, or have unmounted a volume.
+type ForgetHostsRequest struct {
+	Volume string `path:"volume"`
+	Host   string `query:"host" doc:"the name of one host; absent: all disconnected hosts of the volume"`
+}
+
+// ForgottenHosts is the result of a ForgetHostsRequest.
+type ForgottenHosts struct {
+	Hosts []AttachedHost `json:"hosts"`
 }

@@ -11,6 +11,9 @@ import (
 // Exposure returns a warning and advice if other machines can attach a volume without authentication. Otherwise both are empty.
 func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	open := at.OpenToOthers()
+	if len(open) > 0 && a.Warning != "" {
+		return a.Warning, RequireAuthCommand(volume)
+	}
 	if len(open) == 0 || a.LocalOnly || len(a.Hosts)+len(a.Initiators)+len(a.Users)+len(a.TLS) > 0 {
 		return "", ""
 	}
@@ -20,6 +23,11 @@ func Exposure(volume string, a Access, at Addresses) (text, action string) {
 	}
 	return fmt.Sprintf("anyone who can reach %s may %s volume %s", strings.Join(open, " or "), may, volume),
 		fmt.Sprintf("weir volume access set %s --host ADDRESS", shell.Word(volume))
+}
+
+// RequireAuthCommand returns the command that resolves Access.Warning.
+func RequireAuthCommand(volume string) string {
+	return "weir volume access set " + shell.Word(volume) + " --require-auth on"
 }
 
 // OpenToOthers lists the NBD and iSCSI addresses that accept remote clients without a certificate.

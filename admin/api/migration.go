@@ -20,6 +20,8 @@ type Migration struct {
 	Waiting  MigrationLag    `json:"waiting" doc:"the backlog that a cutover would have to send first"`
 	Sync     *MigrationPlan  `json:"sync,omitempty" doc:"progress and remaining work until the destination has caught up; absent once it has"`
 	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long a cutover now would pause writes, by step; absent until the destination has caught up. Draining and hooks are listed, but not included in the sum"`
+
+	Hosts []AttachedHost `json:"hosts,omitempty" doc:"the hosts that have not detached the volumes at the source; a cutover does not move the data in their caches"`
 }
 
 // Trial returns a volume of the group and the destination node, for a test on a clone. Both are empty for a handover.

@@ -22,6 +22,8 @@ type Volume struct {
 	Trims     []Trim       `json:"trims,omitempty" doc:"only in the result of an import with trim: one for each file system found"`
 	Untrimmed []Untrimmed  `json:"untrimmed,omitempty" doc:"only in the result of an import with trim: other content that was copied whole"`
 
+	Disconnected []AttachedHost `json:"disconnected_hosts,omitempty" doc:"hosts that never logged out, and may reconnect with cached data"`
+
 	Configured bool `json:"configured,omitempty" doc:"the gateway's configuration names the volume or a standby disk of it"`
 
 	Warning string   `json:"warning,omitempty" doc:"only in the result of an import or adoption: what could not be checked about the source"`

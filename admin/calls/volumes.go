@@ -38,6 +38,9 @@ var (
 	DropSession = declare[OfSession, None]("dropSession", "DELETE /sessions/{session}", Spec{
 		Summary: "End a host's session", State: noState})
 
+	ForgetHosts = declare[api.ForgetHostsRequest, api.ForgottenHosts]("forgetHosts", "POST /volumes/{volume}/forget-hosts", Spec{
+		Summary: "State that the disconnected hosts of a volume have been restarted, or have unmounted it"})
+
 	GetWrites = declare[OfVolume, api.Writes]("getWrites", "GET /volumes/{volume}/writes", Spec{
 		Summary: "When a write to a volume is acknowledged"})
 

@@ -20,7 +20,7 @@ const (
 	LevelEncrypted = 4 // encrypted objects
 	LevelLocks     = 5 // locks, per-minute retention, time shifts, certificate rights; enabled by meta.Upgrade
 
-	Level = meta.LevelHistory // the level of this build; also enabled by meta.Upgrade
+	Level = meta.LevelServing // the level of this build; also enabled by meta.Upgrade
 )
 
 // OldKeepLast is the number of points that the default rule keeps in clusters below LevelLocks.

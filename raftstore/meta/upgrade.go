@@ -25,6 +25,9 @@ const LevelInventory = 10
 // LevelHistory is the first feature level with a minimum retention, defaults that an operator sets, and retired machines.
 const LevelHistory = 11
 
+// LevelServing is the first feature level at which nodes ask gateways to serve groups of attached volumes.
+const LevelServing = 12
+
 // Upgrade records that every member supports the commands of a feature level. From then on, a leader may propose those
 // commands without asking the members, even while one is unreachable.
 type Upgrade struct {

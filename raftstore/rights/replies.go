@@ -26,7 +26,7 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 				}
 			}
 		}
-		r.Hosts = nil
+		r.Hosts = ordersFor(s, gateway)
 		for _, n := range r.Nodes {
 			n.Shortfalls = slices.DeleteFunc(n.Shortfalls, func(f *rpc.Shortfall) bool { return hidden(f) })
 		}
@@ -47,6 +47,15 @@ func FilterReply(s *meta.State, gateway meta.Subject, reply any) {
 			r.Nodes[i] = n
 		}
 	}
+}
+
+// ordersFor returns the only part of the hosts' records that a gateway sees in the status: its own orders.
+func ordersFor(s *meta.State, gateway meta.Subject) []*rpc.HostRecord {
+	orders := s.HostRecord(gateway).GetOrders()
+	if len(orders) == 0 {
+		return nil
+	}
+	return []*rpc.HostRecord{{Role: gateway.Role, Name: gateway.Name, Orders: orders}}
 }
 
 // publicPart returns what every gateway may know about a group: enough to find it, and to see whether it can be taken over. It copies

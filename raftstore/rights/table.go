@@ -119,6 +119,8 @@ var Methods = map[string]Method{
 	"Clones/FillClone":   {everybody, hasOwned(theClone), AtAnyNode},
 	"Clones/DeleteClone": {everybody, hasOwned(theClone), AtAnyNode},
 
+	"Clones/GroupSettings": {everybody, owns(theGroup), AtAnyNode},
+
 	"Plans/MovePlan":    {everybody, namesItself, AtAnyNode},
 	"Plans/ChangePlans": {nodes, nil, Never}, // the node's admin API writes the audit log
 

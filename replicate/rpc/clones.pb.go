@@ -378,6 +378,9 @@ type SetAccessRequest struct {
 	Group         []byte                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Gateway       []byte                 `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"` // UUID of the gateway that assigns the revision numbers
 	Volumes       []*VolumeAccess        `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Term          uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`         // the gateway's term; 0: only the listed volumes' rules are given, and not the following fields
+	Sequence      uint64                 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"` // orders the requests of one term
+	Settings      []byte                 `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`  // the group's other settings, which nodes store unread
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -440,6 +443,27 @@ func (x *SetAccessRequest) GetVolumes() []*VolumeAccess {
 	return nil
 }
 
+func (x *SetAccessRequest) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *SetAccessRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *SetAccessRequest) GetSettings() []byte {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
 type SetAccessReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changed       bool                   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"` // the node did not already have all of these rules
@@ -492,6 +516,110 @@ func (x *SetAccessReply) GetShut() []string {
 	return nil
 }
 
+type GroupSettingsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Group         []byte                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Volumes       [][]byte               `protobuf:"bytes,3,rep,name=volumes,proto3" json:"volumes,omitempty"` // the UUIDs to look up if the node has only the rules of its clones
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupSettingsRequest) Reset() {
+	*x = GroupSettingsRequest{}
+	mi := &file_clones_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupSettingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupSettingsRequest) ProtoMessage() {}
+
+func (x *GroupSettingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clones_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupSettingsRequest.ProtoReflect.Descriptor instead.
+func (*GroupSettingsRequest) Descriptor() ([]byte, []int) {
+	return file_clones_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *GroupSettingsRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *GroupSettingsRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupSettingsRequest) GetVolumes() [][]byte {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+type GroupSettingsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stored        *SetAccessRequest      `protobuf:"bytes,1,opt,name=stored,proto3" json:"stored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupSettingsReply) Reset() {
+	*x = GroupSettingsReply{}
+	mi := &file_clones_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupSettingsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupSettingsReply) ProtoMessage() {}
+
+func (x *GroupSettingsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_clones_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupSettingsReply.ProtoReflect.Descriptor instead.
+func (*GroupSettingsReply) Descriptor() ([]byte, []int) {
+	return file_clones_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *GroupSettingsReply) GetStored() *SetAccessRequest {
+	if x != nil {
+		return x.Stored
+	}
+	return nil
+}
+
 type VolumeAccess struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        []byte                 `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -504,13 +632,15 @@ type VolumeAccess struct {
 	Mutual        *AccessEntry           `protobuf:"bytes,8,opt,name=mutual,proto3" json:"mutual,omitempty"`
 	ReadOnly      bool                   `protobuf:"varint,9,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	Sharing       bool                   `protobuf:"varint,10,opt,name=sharing,proto3" json:"sharing,omitempty"`
+	RequireAuth   bool                   `protobuf:"varint,11,opt,name=require_auth,json=requireAuth,proto3" json:"require_auth,omitempty"` // a protocol that can check neither the users nor the certificates is closed
+	Author        []byte                 `protobuf:"bytes,12,opt,name=author,proto3" json:"author,omitempty"`                               // UUID of the gateway at which the rules were set; empty: the sender
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeAccess) Reset() {
 	*x = VolumeAccess{}
-	mi := &file_clones_proto_msgTypes[7]
+	mi := &file_clones_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +652,7 @@ func (x *VolumeAccess) String() string {
 func (*VolumeAccess) ProtoMessage() {}
 
 func (x *VolumeAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_clones_proto_msgTypes[7]
+	mi := &file_clones_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +665,7 @@ func (x *VolumeAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeAccess.ProtoReflect.Descriptor instead.
 func (*VolumeAccess) Descriptor() ([]byte, []int) {
-	return file_clones_proto_rawDescGZIP(), []int{7}
+	return file_clones_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *VolumeAccess) GetVolume() []byte {
@@ -608,6 +738,20 @@ func (x *VolumeAccess) GetSharing() bool {
 	return false
 }
 
+func (x *VolumeAccess) GetRequireAuth() bool {
+	if x != nil {
+		return x.RequireAuth
+	}
+	return false
+}
+
+func (x *VolumeAccess) GetAuthor() []byte {
+	if x != nil {
+		return x.Author
+	}
+	return nil
+}
+
 type AccessEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -619,7 +763,7 @@ type AccessEntry struct {
 
 func (x *AccessEntry) Reset() {
 	*x = AccessEntry{}
-	mi := &file_clones_proto_msgTypes[8]
+	mi := &file_clones_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -631,7 +775,7 @@ func (x *AccessEntry) String() string {
 func (*AccessEntry) ProtoMessage() {}
 
 func (x *AccessEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_clones_proto_msgTypes[8]
+	mi := &file_clones_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -644,7 +788,7 @@ func (x *AccessEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessEntry.ProtoReflect.Descriptor instead.
 func (*AccessEntry) Descriptor() ([]byte, []int) {
-	return file_clones_proto_rawDescGZIP(), []int{8}
+	return file_clones_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AccessEntry) GetName() string {
@@ -701,15 +845,24 @@ const file_clones_proto_rawDesc = "" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x14\n" +
 	"\x05place\x18\x03 \x01(\tR\x05place\x12\x10\n" +
 	"\x03nbd\x18\x04 \x01(\tR\x03nbd\x12\x14\n" +
-	"\x05iscsi\x18\x05 \x01(\tR\x05iscsi\"\x87\x01\n" +
+	"\x05iscsi\x18\x05 \x01(\tR\x05iscsi\"\xd3\x01\n" +
 	"\x10SetAccessRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\fR\x05group\x12\x18\n" +
 	"\agateway\x18\x03 \x01(\fR\agateway\x12/\n" +
-	"\avolumes\x18\x04 \x03(\v2\x15.weir.v1.VolumeAccessR\avolumes\">\n" +
+	"\avolumes\x18\x04 \x03(\v2\x15.weir.v1.VolumeAccessR\avolumes\x12\x12\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\x12\x1a\n" +
+	"\bsequence\x18\x06 \x01(\x04R\bsequence\x12\x1a\n" +
+	"\bsettings\x18\a \x01(\fR\bsettings\">\n" +
 	"\x0eSetAccessReply\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x12\n" +
-	"\x04shut\x18\x02 \x03(\tR\x04shut\"\xf1\x02\n" +
+	"\x04shut\x18\x02 \x03(\tR\x04shut\"Z\n" +
+	"\x14GroupSettingsRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\fR\x05group\x12\x18\n" +
+	"\avolumes\x18\x03 \x03(\fR\avolumes\"G\n" +
+	"\x12GroupSettingsReply\x121\n" +
+	"\x06stored\x18\x01 \x01(\v2\x19.weir.v1.SetAccessRequestR\x06stored\"\xac\x03\n" +
 	"\fVolumeAccess\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -723,18 +876,21 @@ const file_clones_proto_rawDesc = "" +
 	"\x06mutual\x18\b \x01(\v2\x14.weir.v1.AccessEntryR\x06mutual\x12\x1b\n" +
 	"\tread_only\x18\t \x01(\bR\breadOnly\x12\x18\n" +
 	"\asharing\x18\n" +
-	" \x01(\bR\asharing\"V\n" +
+	" \x01(\bR\asharing\x12!\n" +
+	"\frequire_auth\x18\v \x01(\bR\vrequireAuth\x12\x16\n" +
+	"\x06author\x18\f \x01(\fR\x06author\"V\n" +
 	"\vAccessEntry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tread_only\x18\x02 \x01(\bR\breadOnly\x12\x16\n" +
-	"\x06secret\x18\x03 \x01(\tR\x06secret2\xb8\x02\n" +
+	"\x06secret\x18\x03 \x01(\tR\x06secret2\x85\x03\n" +
 	"\x06Clones\x128\n" +
 	"\n" +
 	"ServeClone\x12\x1a.weir.v1.ServeCloneRequest\x1a\x0e.weir.v1.Clone\x126\n" +
 	"\tFindClone\x12\x19.weir.v1.FindCloneRequest\x1a\x0e.weir.v1.Clone\x126\n" +
 	"\tFillClone\x12\x19.weir.v1.FindCloneRequest\x1a\x0e.weir.v1.Clone\x12C\n" +
 	"\vDeleteClone\x12\x19.weir.v1.FindCloneRequest\x1a\x19.weir.v1.DeleteCloneReply\x12?\n" +
-	"\tSetAccess\x12\x19.weir.v1.SetAccessRequest\x1a\x17.weir.v1.SetAccessReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
+	"\tSetAccess\x12\x19.weir.v1.SetAccessRequest\x1a\x17.weir.v1.SetAccessReply\x12K\n" +
+	"\rGroupSettings\x12\x1d.weir.v1.GroupSettingsRequest\x1a\x1b.weir.v1.GroupSettingsReplyB(Z&github.com/weirstor/weir/replicate/rpcb\x06proto3"
 
 var (
 	file_clones_proto_rawDescOnce sync.Once
@@ -748,46 +904,51 @@ func file_clones_proto_rawDescGZIP() []byte {
 	return file_clones_proto_rawDescData
 }
 
-var file_clones_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_clones_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_clones_proto_goTypes = []any{
-	(*ServeCloneRequest)(nil), // 0: weir.v1.ServeCloneRequest
-	(*FindCloneRequest)(nil),  // 1: weir.v1.FindCloneRequest
-	(*DeleteCloneReply)(nil),  // 2: weir.v1.DeleteCloneReply
-	(*Clone)(nil),             // 3: weir.v1.Clone
-	(*CloneVolume)(nil),       // 4: weir.v1.CloneVolume
-	(*SetAccessRequest)(nil),  // 5: weir.v1.SetAccessRequest
-	(*SetAccessReply)(nil),    // 6: weir.v1.SetAccessReply
-	(*VolumeAccess)(nil),      // 7: weir.v1.VolumeAccess
-	(*AccessEntry)(nil),       // 8: weir.v1.AccessEntry
-	nil,                       // 9: weir.v1.ServeCloneRequest.PlacesEntry
-	(*Point)(nil),             // 10: weir.v1.Point
+	(*ServeCloneRequest)(nil),    // 0: weir.v1.ServeCloneRequest
+	(*FindCloneRequest)(nil),     // 1: weir.v1.FindCloneRequest
+	(*DeleteCloneReply)(nil),     // 2: weir.v1.DeleteCloneReply
+	(*Clone)(nil),                // 3: weir.v1.Clone
+	(*CloneVolume)(nil),          // 4: weir.v1.CloneVolume
+	(*SetAccessRequest)(nil),     // 5: weir.v1.SetAccessRequest
+	(*SetAccessReply)(nil),       // 6: weir.v1.SetAccessReply
+	(*GroupSettingsRequest)(nil), // 7: weir.v1.GroupSettingsRequest
+	(*GroupSettingsReply)(nil),   // 8: weir.v1.GroupSettingsReply
+	(*VolumeAccess)(nil),         // 9: weir.v1.VolumeAccess
+	(*AccessEntry)(nil),          // 10: weir.v1.AccessEntry
+	nil,                          // 11: weir.v1.ServeCloneRequest.PlacesEntry
+	(*Point)(nil),                // 12: weir.v1.Point
 }
 var file_clones_proto_depIdxs = []int32{
-	10, // 0: weir.v1.ServeCloneRequest.point:type_name -> weir.v1.Point
-	9,  // 1: weir.v1.ServeCloneRequest.places:type_name -> weir.v1.ServeCloneRequest.PlacesEntry
-	10, // 2: weir.v1.Clone.point:type_name -> weir.v1.Point
+	12, // 0: weir.v1.ServeCloneRequest.point:type_name -> weir.v1.Point
+	11, // 1: weir.v1.ServeCloneRequest.places:type_name -> weir.v1.ServeCloneRequest.PlacesEntry
+	12, // 2: weir.v1.Clone.point:type_name -> weir.v1.Point
 	4,  // 3: weir.v1.Clone.volumes:type_name -> weir.v1.CloneVolume
-	7,  // 4: weir.v1.SetAccessRequest.volumes:type_name -> weir.v1.VolumeAccess
-	8,  // 5: weir.v1.VolumeAccess.hosts:type_name -> weir.v1.AccessEntry
-	8,  // 6: weir.v1.VolumeAccess.initiators:type_name -> weir.v1.AccessEntry
-	8,  // 7: weir.v1.VolumeAccess.tls:type_name -> weir.v1.AccessEntry
-	8,  // 8: weir.v1.VolumeAccess.users:type_name -> weir.v1.AccessEntry
-	8,  // 9: weir.v1.VolumeAccess.mutual:type_name -> weir.v1.AccessEntry
-	0,  // 10: weir.v1.Clones.ServeClone:input_type -> weir.v1.ServeCloneRequest
-	1,  // 11: weir.v1.Clones.FindClone:input_type -> weir.v1.FindCloneRequest
-	1,  // 12: weir.v1.Clones.FillClone:input_type -> weir.v1.FindCloneRequest
-	1,  // 13: weir.v1.Clones.DeleteClone:input_type -> weir.v1.FindCloneRequest
-	5,  // 14: weir.v1.Clones.SetAccess:input_type -> weir.v1.SetAccessRequest
-	3,  // 15: weir.v1.Clones.ServeClone:output_type -> weir.v1.Clone
-	3,  // 16: weir.v1.Clones.FindClone:output_type -> weir.v1.Clone
-	3,  // 17: weir.v1.Clones.FillClone:output_type -> weir.v1.Clone
-	2,  // 18: weir.v1.Clones.DeleteClone:output_type -> weir.v1.DeleteCloneReply
-	6,  // 19: weir.v1.Clones.SetAccess:output_type -> weir.v1.SetAccessReply
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	9,  // 4: weir.v1.SetAccessRequest.volumes:type_name -> weir.v1.VolumeAccess
+	5,  // 5: weir.v1.GroupSettingsReply.stored:type_name -> weir.v1.SetAccessRequest
+	10, // 6: weir.v1.VolumeAccess.hosts:type_name -> weir.v1.AccessEntry
+	10, // 7: weir.v1.VolumeAccess.initiators:type_name -> weir.v1.AccessEntry
+	10, // 8: weir.v1.VolumeAccess.tls:type_name -> weir.v1.AccessEntry
+	10, // 9: weir.v1.VolumeAccess.users:type_name -> weir.v1.AccessEntry
+	10, // 10: weir.v1.VolumeAccess.mutual:type_name -> weir.v1.AccessEntry
+	0,  // 11: weir.v1.Clones.ServeClone:input_type -> weir.v1.ServeCloneRequest
+	1,  // 12: weir.v1.Clones.FindClone:input_type -> weir.v1.FindCloneRequest
+	1,  // 13: weir.v1.Clones.FillClone:input_type -> weir.v1.FindCloneRequest
+	1,  // 14: weir.v1.Clones.DeleteClone:input_type -> weir.v1.FindCloneRequest
+	5,  // 15: weir.v1.Clones.SetAccess:input_type -> weir.v1.SetAccessRequest
+	7,  // 16: weir.v1.Clones.GroupSettings:input_type -> weir.v1.GroupSettingsRequest
+	3,  // 17: weir.v1.Clones.ServeClone:output_type -> weir.v1.Clone
+	3,  // 18: weir.v1.Clones.FindClone:output_type -> weir.v1.Clone
+	3,  // 19: weir.v1.Clones.FillClone:output_type -> weir.v1.Clone
+	2,  // 20: weir.v1.Clones.DeleteClone:output_type -> weir.v1.DeleteCloneReply
+	6,  // 21: weir.v1.Clones.SetAccess:output_type -> weir.v1.SetAccessReply
+	8,  // 22: weir.v1.Clones.GroupSettings:output_type -> weir.v1.GroupSettingsReply
+	17, // [17:23] is the sub-list for method output_type
+	11, // [11:17] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_clones_proto_init() }
@@ -802,7 +963,7 @@ func file_clones_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clones_proto_rawDesc), len(file_clones_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,11 +22,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Clones_ServeClone_FullMethodName  = "/weir.v1.Clones/ServeClone"
-	Clones_FindClone_FullMethodName   = "/weir.v1.Clones/FindClone"
-	Clones_FillClone_FullMethodName   = "/weir.v1.Clones/FillClone"
-	Clones_DeleteClone_FullMethodName = "/weir.v1.Clones/DeleteClone"
-	Clones_SetAccess_FullMethodName   = "/weir.v1.Clones/SetAccess"
+	Clones_ServeClone_FullMethodName    = "/weir.v1.Clones/ServeClone"
+	Clones_FindClone_FullMethodName     = "/weir.v1.Clones/FindClone"
+	Clones_FillClone_FullMethodName     = "/weir.v1.Clones/FillClone"
+	Clones_DeleteClone_FullMethodName   = "/weir.v1.Clones/DeleteClone"
+	Clones_SetAccess_FullMethodName     = "/weir.v1.Clones/SetAccess"
+	Clones_GroupSettings_FullMethodName = "/weir.v1.Clones/GroupSettings"
 )
 
 // ClonesClient is the client API for Clones service.
@@ -45,6 +46,8 @@ type ClonesClient interface {
 	// SetAccess sets who may attach a node's current and future clones of a group's volumes. It returns once the rules are on stable storage.
 	// Volumes that are not listed keep their rules.
 	SetAccess(ctx context.Context, in *SetAccessRequest, opts ...grpc.CallOption) (*SetAccessReply, error)
+	// GroupSettings returns what SetAccess has stored at a node, including the secrets, to the gateway that holds the group.
+	GroupSettings(ctx context.Context, in *GroupSettingsRequest, opts ...grpc.CallOption) (*GroupSettingsReply, error)
 }
 
 type clonesClient struct {
@@ -105,6 +108,16 @@ func (c *clonesClient) SetAccess(ctx context.Context, in *SetAccessRequest, opts
 	return out, nil
 }
 
+func (c *clonesClient) GroupSettings(ctx context.Context, in *GroupSettingsRequest, opts ...grpc.CallOption) (*GroupSettingsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GroupSettingsReply)
+	err := c.cc.Invoke(ctx, Clones_GroupSettings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClonesServer is the server API for Clones service.
 // All implementations must embed UnimplementedClonesServer
 // for forward compatibility.
@@ -121,6 +134,8 @@ type ClonesServer interface {
 	// SetAccess sets who may attach a node's current and future clones of a group's volumes. It returns once the rules are on stable storage.
 	// Volumes that are not listed keep their rules.
 	SetAccess(context.Context, *SetAccessRequest) (*SetAccessReply, error)
+	// GroupSettings returns what SetAccess has stored at a node, including the secrets, to the gateway that holds the group.
+	GroupSettings(context.Context, *GroupSettingsRequest) (*GroupSettingsReply, error)
 	mustEmbedUnimplementedClonesServer()
 }
 
@@ -145,6 +160,9 @@ func (UnimplementedClonesServer) DeleteClone(context.Context, *FindCloneRequest)
 }
 func (UnimplementedClonesServer) SetAccess(context.Context, *SetAccessRequest) (*SetAccessReply, error) {
 	return nil, status.Errorf(codes.Unimplemented, "method SetAccess not implemented")
+}
+func (UnimplementedClonesServer) GroupSettings(context.Context, *GroupSettingsRequest) (*GroupSettingsReply, error) {
+	return nil, status.Errorf(codes.Unimplemented, "method GroupSettings not implemented")
 }
 func (UnimplementedClonesServer) mustEmbedUnimplementedClonesServer() {}
 func (UnimplementedClonesServer) testEmbeddedByValue()                {}
@@ -257,6 +275,24 @@ func _Clones_SetAccess_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Clones_GroupSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GroupSettingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClonesServer).GroupSettings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Clones_GroupSettings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClonesServer).GroupSettings(ctx, req.(*GroupSettingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Clones_ServiceDesc is the grpc.ServiceDesc for Clones service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -283,6 +319,10 @@ var Clones_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetAccess",
 			Handler:    _Clones_SetAccess_Handler,
+		},
+		{
+			MethodName: "GroupSettings",
+			Handler:    _Clones_GroupSettings_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -523,6 +523,7 @@ type MachineHome struct {
 	FailbackObstacle string                 `protobuf:"bytes,7,opt,name=failback_obstacle,json=failbackObstacle,proto3" json:"failback_obstacle,omitempty"` // why a failback to this host would be refused; empty: none is known
 	Power            string                 `protobuf:"bytes,8,opt,name=power,proto3" json:"power,omitempty"`                                               // of a VM: running or off; empty: not known
 	Stopped          int64                  `protobuf:"varint,9,opt,name=stopped,proto3" json:"stopped,omitempty"`                                          // when the gateway saw power change from running to off, Unix nanoseconds; 0: it has not
+	Group            string                 `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`                                              // of attached volumes that are served elsewhere: the name of their group at this gateway
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -620,6 +621,13 @@ func (x *MachineHome) GetStopped() int64 {
 	return 0
 }
 
+func (x *MachineHome) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
 // MachinePlace is a copy of a machine at the standby site. Only nodes write it.
 type MachinePlace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -635,6 +643,7 @@ type MachinePlace struct {
 	Domain        string                 `protobuf:"bytes,10,opt,name=domain,proto3" json:"domain,omitempty"`
 	Run           string                 `protobuf:"bytes,12,opt,name=run,proto3" json:"run,omitempty"`          // ID of the run whose mark the domain has
 	Running       bool                   `protobuf:"varint,11,opt,name=running,proto3" json:"running,omitempty"` // when the node last looked, a machine was using the disks or the clone
+	Gateway       string                 `protobuf:"bytes,13,opt,name=gateway,proto3" json:"gateway,omitempty"`  // the gateway that serves the group's volumes to hosts, or has been chosen to
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +760,13 @@ func (x *MachinePlace) GetRunning() bool {
 		return x.Running
 	}
 	return false
+}
+
+func (x *MachinePlace) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
 }
 
 // StartPoint is the recovery point from which a copy of a machine has started, in the form of the admin API.
@@ -979,6 +995,7 @@ type HostRecord struct {
 	Unprotected   []*UnprotectedVM       `protobuf:"bytes,7,rep,name=unprotected,proto3" json:"unprotected,omitempty"`
 	Retired       []string               `protobuf:"bytes,30,rep,name=retired,proto3" json:"retired,omitempty"` // UUIDs of the groups of its most recently retired machines; they outlast the groups
 	Report        *HostReport            `protobuf:"bytes,20,opt,name=report,proto3" json:"report,omitempty"`
+	Orders        []*ServeOrder          `protobuf:"bytes,8,rep,name=orders,proto3" json:"orders,omitempty"` // of a gateway: nodes add and remove them, and the gateway answers
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1076,6 +1093,82 @@ func (x *HostRecord) GetReport() *HostReport {
 	return nil
 }
 
+func (x *HostRecord) GetOrders() []*ServeOrder {
+	if x != nil {
+		return x.Orders
+	}
+	return nil
+}
+
+// ServeOrder asks a gateway at the standby site to serve a group of attached volumes, or whether it could.
+type ServeOrder struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`      // when it was added, Unix nanoseconds
+	Request       []byte                 `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"` // JSON
+	Reply         []byte                 `protobuf:"bytes,4,opt,name=reply,proto3" json:"reply,omitempty"`     // JSON; empty until the gateway has answered
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServeOrder) Reset() {
+	*x = ServeOrder{}
+	mi := &file_inventory_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServeOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServeOrder) ProtoMessage() {}
+
+func (x *ServeOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_inventory_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServeOrder.ProtoReflect.Descriptor instead.
+func (*ServeOrder) Descriptor() ([]byte, []int) {
+	return file_inventory_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ServeOrder) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *ServeOrder) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *ServeOrder) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *ServeOrder) GetReply() []byte {
+	if x != nil {
+		return x.Reply
+	}
+	return nil
+}
+
 // HostReport is what a daemon's monitor shares with the nodes.
 type HostReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1089,7 +1182,7 @@ type HostReport struct {
 
 func (x *HostReport) Reset() {
 	*x = HostReport{}
-	mi := &file_inventory_proto_msgTypes[13]
+	mi := &file_inventory_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1101,7 +1194,7 @@ func (x *HostReport) String() string {
 func (*HostReport) ProtoMessage() {}
 
 func (x *HostReport) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[13]
+	mi := &file_inventory_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1114,7 +1207,7 @@ func (x *HostReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostReport.ProtoReflect.Descriptor instead.
 func (*HostReport) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{13}
+	return file_inventory_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HostReport) GetAlerts() []*HostAlert {
@@ -1158,7 +1251,7 @@ type HostAlert struct {
 
 func (x *HostAlert) Reset() {
 	*x = HostAlert{}
-	mi := &file_inventory_proto_msgTypes[14]
+	mi := &file_inventory_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1263,7 @@ func (x *HostAlert) String() string {
 func (*HostAlert) ProtoMessage() {}
 
 func (x *HostAlert) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[14]
+	mi := &file_inventory_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1276,7 @@ func (x *HostAlert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostAlert.ProtoReflect.Descriptor instead.
 func (*HostAlert) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{14}
+	return file_inventory_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HostAlert) GetRule() string {
@@ -1236,7 +1329,7 @@ type HostSpace struct {
 
 func (x *HostSpace) Reset() {
 	*x = HostSpace{}
-	mi := &file_inventory_proto_msgTypes[15]
+	mi := &file_inventory_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1341,7 @@ func (x *HostSpace) String() string {
 func (*HostSpace) ProtoMessage() {}
 
 func (x *HostSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[15]
+	mi := &file_inventory_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1354,7 @@ func (x *HostSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostSpace.ProtoReflect.Descriptor instead.
 func (*HostSpace) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{15}
+	return file_inventory_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HostSpace) GetPath() string {
@@ -1317,7 +1410,7 @@ type SentMail struct {
 
 func (x *SentMail) Reset() {
 	*x = SentMail{}
-	mi := &file_inventory_proto_msgTypes[16]
+	mi := &file_inventory_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1422,7 @@ func (x *SentMail) String() string {
 func (*SentMail) ProtoMessage() {}
 
 func (x *SentMail) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[16]
+	mi := &file_inventory_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1435,7 @@ func (x *SentMail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentMail.ProtoReflect.Descriptor instead.
 func (*SentMail) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{16}
+	return file_inventory_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SentMail) GetTopic() string {
@@ -1377,7 +1470,7 @@ type UnprotectedVM struct {
 
 func (x *UnprotectedVM) Reset() {
 	*x = UnprotectedVM{}
-	mi := &file_inventory_proto_msgTypes[17]
+	mi := &file_inventory_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1482,7 @@ func (x *UnprotectedVM) String() string {
 func (*UnprotectedVM) ProtoMessage() {}
 
 func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
-	mi := &file_inventory_proto_msgTypes[17]
+	mi := &file_inventory_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1495,7 @@ func (x *UnprotectedVM) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnprotectedVM.ProtoReflect.Descriptor instead.
 func (*UnprotectedVM) Descriptor() ([]byte, []int) {
-	return file_inventory_proto_rawDescGZIP(), []int{17}
+	return file_inventory_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UnprotectedVM) GetName() string {
@@ -1470,7 +1563,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x14\n" +
 	"\x05point\x18\x03 \x01(\tR\x05point\x12\x12\n" +
-	"\x04only\x18\x04 \x03(\tR\x04only\"\x94\x02\n" +
+	"\x04only\x18\x04 \x03(\tR\x04only\"\xaa\x02\n" +
 	"\vMachineHome\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -1480,7 +1573,9 @@ const file_inventory_proto_rawDesc = "" +
 	"\x05disks\x18\x06 \x03(\v2\x14.weir.v1.MachineDiskR\x05disks\x12+\n" +
 	"\x11failback_obstacle\x18\a \x01(\tR\x10failbackObstacle\x12\x14\n" +
 	"\x05power\x18\b \x01(\tR\x05power\x12\x18\n" +
-	"\astopped\x18\t \x01(\x03R\astopped\"\xd1\x02\n" +
+	"\astopped\x18\t \x01(\x03R\astopped\x12\x14\n" +
+	"\x05group\x18\n" +
+	" \x01(\tR\x05group\"\xeb\x02\n" +
 	"\fMachinePlace\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
@@ -1496,7 +1591,8 @@ const file_inventory_proto_rawDesc = "" +
 	"\x06domain\x18\n" +
 	" \x01(\tR\x06domain\x12\x10\n" +
 	"\x03run\x18\f \x01(\tR\x03run\x12\x18\n" +
-	"\arunning\x18\v \x01(\bR\arunning\"~\n" +
+	"\arunning\x18\v \x01(\bR\arunning\x12\x18\n" +
+	"\agateway\x18\r \x01(\tR\agateway\"~\n" +
 	"\n" +
 	"StartPoint\x12\x1a\n" +
 	"\btimeline\x18\x01 \x01(\tR\btimeline\x12\x10\n" +
@@ -1513,7 +1609,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\fR\x04note\x12\x14\n" +
-	"\x05since\x18\x04 \x01(\x03R\x05since\"\x93\x02\n" +
+	"\x05since\x18\x04 \x01(\x03R\x05since\"\xc0\x02\n" +
 	"\n" +
 	"HostRecord\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
@@ -1524,7 +1620,14 @@ const file_inventory_proto_rawDesc = "" +
 	"\x04page\x18\x06 \x01(\tR\x04page\x128\n" +
 	"\vunprotected\x18\a \x03(\v2\x16.weir.v1.UnprotectedVMR\vunprotected\x12\x18\n" +
 	"\aretired\x18\x1e \x03(\tR\aretired\x12+\n" +
-	"\x06report\x18\x14 \x01(\v2\x13.weir.v1.HostReportR\x06report\"\xa7\x01\n" +
+	"\x06report\x18\x14 \x01(\v2\x13.weir.v1.HostReportR\x06report\x12+\n" +
+	"\x06orders\x18\b \x03(\v2\x13.weir.v1.ServeOrderR\x06orders\"`\n" +
+	"\n" +
+	"ServeOrder\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x18\n" +
+	"\arequest\x18\x03 \x01(\fR\arequest\x12\x14\n" +
+	"\x05reply\x18\x04 \x01(\fR\x05reply\"\xa7\x01\n" +
 	"\n" +
 	"HostReport\x12*\n" +
 	"\x06alerts\x18\x01 \x03(\v2\x12.weir.v1.HostAlertR\x06alerts\x12(\n" +
@@ -1565,7 +1668,7 @@ func file_inventory_proto_rawDescGZIP() []byte {
 	return file_inventory_proto_rawDescData
 }
 
-var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_inventory_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_inventory_proto_goTypes = []any{
 	(*ChangeMachineRequest)(nil), // 0: weir.v1.ChangeMachineRequest
 	(*ChangeMachineReply)(nil),   // 1: weir.v1.ChangeMachineReply
@@ -1580,11 +1683,12 @@ var file_inventory_proto_goTypes = []any{
 	(*MachineDisk)(nil),          // 10: weir.v1.MachineDisk
 	(*Sighting)(nil),             // 11: weir.v1.Sighting
 	(*HostRecord)(nil),           // 12: weir.v1.HostRecord
-	(*HostReport)(nil),           // 13: weir.v1.HostReport
-	(*HostAlert)(nil),            // 14: weir.v1.HostAlert
-	(*HostSpace)(nil),            // 15: weir.v1.HostSpace
-	(*SentMail)(nil),             // 16: weir.v1.SentMail
-	(*UnprotectedVM)(nil),        // 17: weir.v1.UnprotectedVM
+	(*ServeOrder)(nil),           // 13: weir.v1.ServeOrder
+	(*HostReport)(nil),           // 14: weir.v1.HostReport
+	(*HostAlert)(nil),            // 15: weir.v1.HostAlert
+	(*HostSpace)(nil),            // 16: weir.v1.HostSpace
+	(*SentMail)(nil),             // 17: weir.v1.SentMail
+	(*UnprotectedVM)(nil),        // 18: weir.v1.UnprotectedVM
 }
 var file_inventory_proto_depIdxs = []int32{
 	4,  // 0: weir.v1.ChangeMachineRequest.record:type_name -> weir.v1.MachineRecord
@@ -1601,16 +1705,17 @@ var file_inventory_proto_depIdxs = []int32{
 	10, // 11: weir.v1.MachineHome.disks:type_name -> weir.v1.MachineDisk
 	9,  // 12: weir.v1.MachinePlace.point:type_name -> weir.v1.StartPoint
 	10, // 13: weir.v1.MachinePlace.disks:type_name -> weir.v1.MachineDisk
-	17, // 14: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
-	13, // 15: weir.v1.HostRecord.report:type_name -> weir.v1.HostReport
-	14, // 16: weir.v1.HostReport.alerts:type_name -> weir.v1.HostAlert
-	15, // 17: weir.v1.HostReport.space:type_name -> weir.v1.HostSpace
-	16, // 18: weir.v1.HostReport.sent:type_name -> weir.v1.SentMail
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	18, // 14: weir.v1.HostRecord.unprotected:type_name -> weir.v1.UnprotectedVM
+	14, // 15: weir.v1.HostRecord.report:type_name -> weir.v1.HostReport
+	13, // 16: weir.v1.HostRecord.orders:type_name -> weir.v1.ServeOrder
+	15, // 17: weir.v1.HostReport.alerts:type_name -> weir.v1.HostAlert
+	16, // 18: weir.v1.HostReport.space:type_name -> weir.v1.HostSpace
+	17, // 19: weir.v1.HostReport.sent:type_name -> weir.v1.SentMail
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_inventory_proto_init() }
@@ -1624,7 +1729,7 @@ func file_inventory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inventory_proto_rawDesc), len(file_inventory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

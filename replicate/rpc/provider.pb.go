@@ -323,6 +323,7 @@ type OpenSessionRequest struct {
 	Images        []*VolumeState `protobuf:"bytes,15,rep,name=images,proto3" json:"images,omitempty"`
 	NamesInUse    []string       `protobuf:"bytes,16,rep,name=names_in_use,json=namesInUse,proto3" json:"names_in_use,omitempty"` // for a restore: the session is refused if one of the head's volumes has one of these names
 	Ballot        *Ballot        `protobuf:"bytes,17,opt,name=ballot,proto3" json:"ballot,omitempty"`                             // for the primary of a pair: the session is refused unless a vote with this ballot is granted
+	Force         bool           `protobuf:"varint,18,opt,name=force,proto3" json:"force,omitempty"`                              // take the group without waiting for its gateway to send its last writes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +461,13 @@ func (x *OpenSessionRequest) GetBallot() *Ballot {
 		return x.Ballot
 	}
 	return nil
+}
+
+func (x *OpenSessionRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 // Ballot names the copy of a gateway pair's data directory that may serve hosts in a generation.
@@ -692,6 +700,8 @@ type HavePacksRequest struct {
 	Packs []*PackRef             `protobuf:"bytes,3,rep,name=packs,proto3" json:"packs,omitempty"`
 	// In a request without packs, the call is refused if the group's head is older than this point. Nodes of version 0.1.0 ignore it.
 	KnownHead     *Point `protobuf:"bytes,4,opt,name=known_head,json=knownHead,proto3" json:"known_head,omitempty"`
+	Draining      bool   `protobuf:"varint,5,opt,name=draining,proto3" json:"draining,omitempty"` // the gateway holds its hosts' writes for a handover
+	Drained       bool   `protobuf:"varint,6,opt,name=drained,proto3" json:"drained,omitempty"`   // with draining: every acknowledged write is committed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -754,12 +764,27 @@ func (x *HavePacksRequest) GetKnownHead() *Point {
 	return nil
 }
 
+func (x *HavePacksRequest) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *HavePacksRequest) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
 type HavePacksReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Missing       []uint32               `protobuf:"varint,1,rep,packed,name=missing,proto3" json:"missing,omitempty"` // indexes into the request's packs
-	Stuck         *Stuck                 `protobuf:"bytes,2,opt,name=stuck,proto3" json:"stuck,omitempty"`             // set only for a request without packs
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Missing        []uint32               `protobuf:"varint,1,rep,packed,name=missing,proto3" json:"missing,omitempty"`                              // indexes into the request's packs
+	Stuck          *Stuck                 `protobuf:"bytes,2,opt,name=stuck,proto3" json:"stuck,omitempty"`                                          // set only for a request without packs
+	HandoverWanted bool                   `protobuf:"varint,3,opt,name=handover_wanted,json=handoverWanted,proto3" json:"handover_wanted,omitempty"` // another gateway waits to take the group
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HavePacksReply) Reset() {
@@ -804,6 +829,13 @@ func (x *HavePacksReply) GetStuck() *Stuck {
 		return x.Stuck
 	}
 	return nil
+}
+
+func (x *HavePacksReply) GetHandoverWanted() bool {
+	if x != nil {
+		return x.HandoverWanted
+	}
+	return false
 }
 
 type CommitRequest struct {
@@ -883,13 +915,14 @@ func (x *CommitRequest) GetClock() int64 {
 }
 
 type CommitReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Point         *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
-	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`                              // the point's number, for display
-	TakesDeltas   bool                   `protobuf:"varint,3,opt,name=takes_deltas,json=takesDeltas,proto3" json:"takes_deltas,omitempty"` // the next commit may be sent as a delta
-	Stuck         *Stuck                 `protobuf:"bytes,4,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Point          *Point                 `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
+	Number         uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`                              // the point's number, for display
+	TakesDeltas    bool                   `protobuf:"varint,3,opt,name=takes_deltas,json=takesDeltas,proto3" json:"takes_deltas,omitempty"` // the next commit may be sent as a delta
+	Stuck          *Stuck                 `protobuf:"bytes,4,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	HandoverWanted bool                   `protobuf:"varint,5,opt,name=handover_wanted,json=handoverWanted,proto3" json:"handover_wanted,omitempty"` // another gateway waits to take the group
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CommitReply) Reset() {
@@ -948,6 +981,13 @@ func (x *CommitReply) GetStuck() *Stuck {
 		return x.Stuck
 	}
 	return nil
+}
+
+func (x *CommitReply) GetHandoverWanted() bool {
+	if x != nil {
+		return x.HandoverWanted
+	}
+	return false
 }
 
 type DeleteGroupRequest struct {
@@ -5072,7 +5112,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"state_hash\x18\x05 \x01(\fR\tstateHash\x12-\n" +
 	"\aclasses\x18\x06 \x03(\v2\x13.weir.v1.ClassCountR\aclasses\x12\x18\n" +
-	"\apartial\x18\a \x01(\bR\apartial\"\xe4\x03\n" +
+	"\apartial\x18\a \x01(\bR\apartial\"\xfa\x03\n" +
 	"\x12OpenSessionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
 	"\n" +
@@ -5092,7 +5132,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x06images\x18\x0f \x03(\v2\x14.weir.v1.VolumeStateR\x06images\x12 \n" +
 	"\fnames_in_use\x18\x10 \x03(\tR\n" +
 	"namesInUse\x12'\n" +
-	"\x06ballot\x18\x11 \x01(\v2\x0f.weir.v1.BallotR\x06ballot\"<\n" +
+	"\x06ballot\x18\x11 \x01(\v2\x0f.weir.v1.BallotR\x06ballot\x12\x14\n" +
+	"\x05force\x18\x12 \x01(\bR\x05force\"<\n" +
 	"\x06Ballot\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -5112,27 +5153,31 @@ const file_provider_proto_rawDesc = "" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12.\n" +
 	"\avolumes\x18\x04 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x14\n" +
 	"\x05known\x18\x05 \x01(\x04R\x05known\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\x93\x01\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xc9\x01\n" +
 	"\x10HavePacksRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12&\n" +
 	"\x05packs\x18\x03 \x03(\v2\x10.weir.v1.PackRefR\x05packs\x12-\n" +
 	"\n" +
-	"known_head\x18\x04 \x01(\v2\x0e.weir.v1.PointR\tknownHead\"P\n" +
+	"known_head\x18\x04 \x01(\v2\x0e.weir.v1.PointR\tknownHead\x12\x1a\n" +
+	"\bdraining\x18\x05 \x01(\bR\bdraining\x12\x18\n" +
+	"\adrained\x18\x06 \x01(\bR\adrained\"y\n" +
 	"\x0eHavePacksReply\x12\x18\n" +
 	"\amissing\x18\x01 \x03(\rR\amissing\x12$\n" +
-	"\x05stuck\x18\x02 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"}\n" +
+	"\x05stuck\x18\x02 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12'\n" +
+	"\x0fhandover_wanted\x18\x03 \x01(\bR\x0ehandoverWanted\"}\n" +
 	"\rCommitRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06commit\x18\x03 \x01(\fR\x06commit\x12\x14\n" +
 	"\x05packs\x18\x04 \x03(\fR\x05packs\x12\x14\n" +
-	"\x05clock\x18\x05 \x01(\x10R\x05clock\"\x94\x01\n" +
+	"\x05clock\x18\x05 \x01(\x10R\x05clock\"\xbd\x01\n" +
 	"\vCommitReply\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
 	"\ftakes_deltas\x18\x03 \x01(\bR\vtakesDeltas\x12$\n" +
-	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"\x86\x01\n" +
+	"\x05stuck\x18\x04 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12'\n" +
+	"\x0fhandover_wanted\x18\x05 \x01(\bR\x0ehandoverWanted\"\x86\x01\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12\x1a\n" +

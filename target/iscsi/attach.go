@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+
+	"github.com/weirstor/weir/target/iscsi/scsi"
 )
 
 // ErrBusy is the error that Options.Attach wraps when a volume is in use. The initiator is asked to try again later.
@@ -41,6 +43,30 @@ type Attachment interface {
 	Detach()
 }
 
+// EndObserver is an Attachment that needs to know whether its initiator may log in again with cached data.
+type EndObserver interface {
+	// Ending is called before Detach. loggedOut is false for a logout that the target has requested, after which initiators reconnect.
+	// transferred reports whether the session has read or written the device.
+	Ending(loggedOut, transferred bool)
+}
+
+// Denial describes a login that an Access has refused.
+type Denial struct {
+	Initiator string // iSCSI name, as the initiator has sent it
+	Peer      net.Addr
+	Target    TargetInfo // zero for a discovery session
+	Reason    error
+}
+
+// reportDenial calls Options.Denied if err refuses an initiator's name, address or credentials.
+func (c *conn) reportDenial(err *loginError) {
+	denied := err.status == loginAuthFailed || err.status == loginForbidden
+	authenticated := !c.since.IsZero() // the refusal is then that of Options.Attach
+	if denied && !authenticated && c.srv.opt.Denied != nil {
+		c.srv.opt.Denied(Denial{Initiator: c.id.initiator, Peer: c.nc.RemoteAddr(), Target: c.info, Reason: err.err})
+	}
+}
+
 // attachment requests access to the volume for c. The access is released when the connection ends.
 func (s *Server) attachment(c *conn, replaced *Machine) error {
 	if s.opt.Attach == nil {
@@ -64,6 +90,9 @@ func (c *conn) machine() Machine { return Machine{Peer: c.nc.RemoteAddr(), Alias
 
 // detach releases the attachment of c. The device must have finished all of c's commands.
 func (c *conn) detach() {
+	if o, ok := c.attached.(EndObserver); ok {
+		o.Ending(c.logoutResponse != nil && !c.srv.closing(), c.stats.transferred.Load())
+	}
 	if c.attached != nil {
 		c.attached.Detach()
 	}
@@ -72,6 +101,12 @@ func (c *conn) detach() {
 // count adds t and the bytes that it transferred to the session's statistics.
 func (c *conn) count(t *task) {
 	c.stats.commands.Add(1)
+	if t.op.Class != scsi.Control && !c.stats.transferred.Load() {
+		c.stats.transferred.Store(true)
+	}
+	if t.op.Flushes() {
+		c.stats.flushes.Add(1)
+	}
 	switch {
 	case t.op.Failed():
 	case t.isWrite:

@@ -45,6 +45,8 @@ type conn struct {
 
 	stats struct {
 		commands, read, written atomic.Uint64 // read and written in bytes, by the initiator
+		flushes                 atomic.Uint64
+		transferred             atomic.Bool // a command has accessed the device
 	}
 
 	role   readerRole
@@ -112,6 +114,10 @@ func (c *conn) serve() {
 	}
 	c.out.drain()
 	_ = c.nc.Close()
+	if c.id.initiator == "" { // a port scan or a monitor's probe
+		c.srv.opt.Logger.Debug("iscsi connection ends without a login", "peer", c.nc.RemoteAddr().String(), "reason", c.why)
+		return
+	}
 	c.srv.opt.Logger.Info("iscsi connection ends", "initiator", c.id.initiator, "target", c.info.IQN,
 		"peer", c.nc.RemoteAddr().String(), "reason", c.why)
 }

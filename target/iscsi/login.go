@@ -80,6 +80,7 @@ func (c *conn) login() error {
 		if err != nil {
 			var refused *loginError
 			if errors.As(err, &refused) {
+				c.reportDenial(refused)
 				l.sendRefusal(refused.status)
 			}
 			return err
@@ -279,7 +280,7 @@ func (l *login) identify(pairs []wire.Pair) ([]byte, error) {
 
 func (l *login) admit() error {
 	if !l.auth.access.admits(l.c.id.initiator, l.c.nc.RemoteAddr()) {
-		return refuse(loginForbidden, "initiator %s may not log in from %s", l.c.id.initiator, l.c.nc.RemoteAddr())
+		return refuse(loginForbidden, "initiator %q may not log in from %s", l.c.id.initiator, l.c.nc.RemoteAddr())
 	}
 	return nil
 }

@@ -26,6 +26,9 @@ type Options struct {
 	// the login. Its text is only logged, because RFC 7143 has no field for it.
 	Attach func(Attempt) (Attachment, error)
 
+	// Denied, if set, is called for each login that is refused because of its name, address or credentials.
+	Denied func(Denial)
+
 	// BeforeReply, if set, is called after a reply is complete and before it is sent. It may block, to hold replies back.
 	BeforeReply func()
 

@@ -150,7 +150,7 @@ func (s *Server) Sessions() []SessionInfo {
 			TSIH: c.tsih, InFlight: int(c.window.inflight.Load()), LastSeen: time.Unix(c.lastSeen.Load(), 0),
 			User: c.user, Since: c.since, ReadOnly: c.nexus != nil && c.nexus.WriteProtected(),
 			Commands: c.stats.commands.Load(), BytesRead: c.stats.read.Load(), BytesWritten: c.stats.written.Load(),
-			Attachment: c.attached})
+			Flushes: c.stats.flushes.Load(), Attachment: c.attached})
 	}
 	sort.Slice(list, func(i, j int) bool { return list[i].TSIH < list[j].TSIH })
 	return list

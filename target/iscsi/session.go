@@ -39,6 +39,7 @@ type SessionInfo struct {
 
 	Commands                uint64
 	BytesRead, BytesWritten uint64 // by the initiator
+	Flushes                 uint64 // including the writes that bypass the cache
 
 	Attachment Attachment // the result of Options.Attach
 	LastSeen   time.Time  // time of the last PDU, accurate to a second

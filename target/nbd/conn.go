@@ -57,6 +57,7 @@ type conn struct {
 	}
 
 	stats struct {
+		flushes                 atomic.Uint64
 		requests, read, written atomic.Uint64
 	}
 }

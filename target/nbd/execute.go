@@ -126,10 +126,14 @@ func (c *conn) sendLane(l *lane) {
 // requestCounts counts requests that were parsed.
 type requestCounts struct {
 	requests, read, written uint64 // read and written in bytes
+	flushes                 uint64
 }
 
 func (t *requestCounts) add(r *request) {
 	t.requests++
+	if r.cmd == cmdFlush || r.flags&cmdFlagFUA != 0 {
+		t.flushes++
+	}
 	if r.refused == nil && r.cmd == cmdRead {
 		t.read += r.n
 	} else if r.refused == nil && r.cmd == cmdWrite {
@@ -140,6 +144,9 @@ func (t *requestCounts) add(r *request) {
 // count adds t to the connection's statistics and clears t.
 func (c *conn) count(t *requestCounts) {
 	c.stats.requests.Add(t.requests)
+	if t.flushes > 0 {
+		c.stats.flushes.Add(t.flushes)
+	}
 	if t.written > 0 {
 		c.stats.written.Add(t.written)
 	}

@@ -58,7 +58,8 @@ type SessionInfo struct {
 	BytesRead    uint64     // by the client
 	BytesWritten uint64     // by the client, payload of WRITE only
 	Requests     uint64
-	InFlight     int // commands in progress; writes that arrived together count as one
+	Flushes      uint64 // including the requests with FUA
+	InFlight     int    // commands in progress; writes that arrived together count as one
 }
 
 // NewServer returns a server for the exports in e. The caller must call Close, even if it never calls Serve.
@@ -154,7 +155,7 @@ func (s *Server) Sessions() []SessionInfo {
 	for c := range s.mu.sessions {
 		list = append(list, SessionInfo{
 			Peer: c.peer, Export: c.export.Name, Since: c.since, TLS: c.tls, ReadOnly: c.readOnly,
-			Attachment: c.attachment, InFlight: c.inFlight(),
+			Attachment: c.attachment, InFlight: c.inFlight(), Flushes: c.stats.flushes.Load(),
 			BytesRead: c.stats.read.Load(), BytesWritten: c.stats.written.Load(), Requests: c.stats.requests.Load(),
 		})
 	}
@@ -246,6 +247,9 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 	stop()
 	h.leash.hold(nil)
 	s.removeSession(c)
+	if o, ok := t.attachment.(EndObserver); ok {
+		o.Ending(c.goodbye.Load(), c.stats.read.Load()+c.stats.written.Load() > 0)
+	}
 	_ = tr.Close()
 	if err != nil {
 		logEnd(log, "client disconnected", err)

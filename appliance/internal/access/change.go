@@ -37,6 +37,7 @@ func (t *Table) Set(ctx context.Context, volume ident.UUID, name string, r Rules
 		t.mu.Unlock()
 		return Rules{}, err
 	}
+	delete(t.mu.withheld, volume)
 	cut := t.disconnectLocked(volume, &r)
 	t.mu.Unlock()
 	return r.clone(), t.waitForEnd(ctx, cut)
@@ -78,7 +79,7 @@ func (t *Table) sharedLocked(volume ident.UUID, r *Rules) error {
 			continue // this session will be disconnected
 		}
 		first := writers[p.Name]
-		if first != nil && first.Client.identity() != p.Client.identity() {
+		if first != nil && first.Client.Identity() != p.Client.Identity() {
 			return fmt.Errorf("%w: %s and %s both write to %s; to end the first session, run: weir session drop %d; or, to end the second, run: weir session drop %d",
 				ErrConflict, first.Client, p.Client, p.Name, first.ID, p.ID)
 		}
@@ -148,7 +149,7 @@ func (t *Table) Close(ctx context.Context, volume ident.UUID, why string) error 
 	t.mu.closed[volume] = why
 	var cut []uint64
 	for id, p := range t.mu.sessions {
-		if p.Volume == volume && p.Name == base(p.Name) {
+		if p.Volume == volume && p.onVolume() {
 			p.cut(errors.New("the volume " + why))
 			cut = append(cut, id)
 		}

@@ -28,11 +28,23 @@ type Client struct {
 	User      string     // authenticated CHAP name
 	TLS       []string   // names in the verified client certificate, if any; the first is for display
 
-	Privileged bool // it has connected over loopback, and its user could read the data anyway
+	Privileged  bool // it has connected over loopback, and its user could read the data anyway
+	SocketOwner int  // ID of the process on this computer that has the TCP connection; 0 if it is not known
 }
 
-// identity returns a key that is equal for all sessions of one client. See the package comment.
-func (c Client) identity() string {
+// hostName returns api.AttachedHost.Name.
+func (c Client) hostName() string {
+	switch {
+	case c.Protocol == ISCSI:
+		return strings.ToLower(c.Initiator)
+	case c.Addr.IsValid():
+		return c.Addr.String()
+	}
+	return Unix
+}
+
+// Identity returns a key that is equal for all sessions of one client. See the package comment.
+func (c Client) Identity() string {
 	switch {
 	case c.Protocol == ISCSI:
 		return "iscsi " + strings.ToLower(c.Initiator)

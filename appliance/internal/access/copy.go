@@ -15,12 +15,13 @@ const copiesMax = 16384
 
 // Volume is a volume with its rules.
 type Volume struct {
-	ID    ident.UUID
-	Name  string
-	Rules Rules
+	ID     ident.UUID
+	Name   string
+	Rules  Rules
+	Author ident.UUID // the gateway at which the rules were set; zero for the one that has or sends them
 }
 
-// origin identifies the gateway and revision from which a node last copied a volume's rules.
+// origin identifies the gateway and revision from which a volume's rules were last copied.
 type origin struct {
 	Group    ident.UUID `json:"group"`
 	Gateway  ident.UUID `json:"gateway"`
@@ -51,14 +52,14 @@ func (t *Table) Volumes() []Volume {
 	defer t.mu.Unlock()
 	var out []Volume
 	for _, id := range sortedIDs(t.mu.records) {
-		out = append(out, Volume{id, t.mu.records[id].name, t.mu.records[id].rules.clone()})
+		out = append(out, Volume{ID: id, Name: t.mu.records[id].name, Rules: t.mu.records[id].rules.clone()})
 	}
 	return out
 }
 
 // Copy stores a gateway's rules for the volumes of a group, as durably as Set, and returns the names of the volumes
 // that it updated. It skips a revision that it has already copied, so that a repeated copy does not undo a later Set.
-// Rules that were never set (revision 0) replace nothing, because a gateway that takes over a group starts without
+// Rules that were never set (revision 0) replace nothing, because an older gateway takes over a group without its
 // rules. After ErrRule, nothing has changed.
 func (t *Table) Copy(ctx context.Context, group, gateway ident.UUID, volumes []Volume) (changed []string, err error) {
 	t.mu.Lock()

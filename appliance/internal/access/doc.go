@@ -24,10 +24,16 @@
 //
 // When the rules change, sessions that they no longer allow in their current form are disconnected.
 //
+// # Guard
+//
+// A host that has a volume mounted caches its content, and keeps that cache when it reconnects. The table therefore records each host
+// from its login until its logout, durably. Table.Guard refuses to replace a volume's content while the record has a host. Without a
+// logout, a host leaves the record only if its process on this computer has ended, or through Table.Forget.
+//
 // # Copies
 //
 // A cluster node has its own Table for the clones that it serves, with copies of the gateways' rules. See OpenCopy and
-// Table.Copy.
+// Table.Copy. It also keeps the rules and settings of each group for its next gateway; see Table.StoreGroup and Table.Adopt.
 //
 // # Secrets
 //

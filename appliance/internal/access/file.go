@@ -42,6 +42,8 @@ type volumeJSON struct {
 	Sharing    bool       `json:"sharing,omitempty"`
 	Revision   uint64     `json:"revision"`
 	From       origin     `json:"from,omitzero"`
+
+	RequireAuth bool `json:"require_auth,omitempty"`
 }
 
 type userJSON struct {
@@ -54,7 +56,7 @@ type userJSON struct {
 type record struct {
 	name  string
 	rules Rules
-	from  origin // zero at a gateway
+	from  origin // at a gateway, zero unless the rules were once adopted from another one
 }
 
 func rulesIn(dir string) recordfile.File { return recordfile.File(filepath.Join(dir, rulesFile)) }
@@ -120,7 +122,8 @@ func label(id ident.UUID, direction, user string) string {
 }
 
 func (v volumeJSON) rules(key cipher.AEAD) (Rules, error) {
-	r := Rules{Initiators: v.Initiators, TLS: v.TLS, Hosts: v.Hosts, ReadOnly: v.ReadOnly, Sharing: v.Sharing, Revision: v.Revision}
+	r := Rules{Initiators: v.Initiators, TLS: v.TLS, Hosts: v.Hosts, ReadOnly: v.ReadOnly, Sharing: v.Sharing, Revision: v.Revision,
+		RequireAuth: v.RequireAuth}
 	for _, u := range v.Users {
 		s, err := decrypt(key, label(v.ID, "in", u.Name), u.Encrypted)
 		if err != nil {
@@ -160,7 +163,7 @@ func (t *Table) save(file recordfile.File, records map[ident.UUID]record) error 
 func toJSON(id ident.UUID, rec record, key cipher.AEAD) (volumeJSON, error) {
 	r := rec.rules
 	v := volumeJSON{ID: id, Name: rec.name, Initiators: r.Initiators, TLS: r.TLS, Hosts: r.Hosts, ReadOnly: r.ReadOnly,
-		Sharing: r.Sharing, Revision: r.Revision, From: rec.from}
+		Sharing: r.Sharing, Revision: r.Revision, From: rec.from, RequireAuth: r.RequireAuth}
 	for _, u := range r.Users {
 		s, err := encrypt(key, label(id, "in", u.Name), u.Secret)
 		if err != nil {

@@ -10,14 +10,14 @@ func (t *Table) CloseByDefault(volume ident.UUID) {
 	t.mu.closedByDefault[volume] = true
 }
 
-// ClosedByDefault reports whether CloseByDefault was called for a volume.
+// ClosedByDefault reports whether CloseByDefault or CloseUntilSet was called for a volume.
 func (t *Table) ClosedByDefault(volume ident.UUID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.mu.closedByDefault[volume]
+	return t.mu.closedByDefault[volume] || t.mu.rulesLost[volume]
 }
 
-// LocalOnly reports whether CloseByDefault is in effect for a volume.
+// LocalOnly reports whether CloseByDefault or CloseUntilSet is in effect for a volume.
 func (t *Table) LocalOnly(volume ident.UUID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -26,7 +26,7 @@ func (t *Table) LocalOnly(volume ident.UUID) bool {
 
 func (t *Table) localOnlyLocked(volume ident.UUID) bool {
 	r := t.rulesLocked(volume)
-	return t.mu.closedByDefault[volume] && r.open()
+	return t.mu.closedByDefault[volume] && r.open() || t.rulesLostLocked(volume)
 }
 
 // trusted relies on the mode of a Unix socket, which admits only its owner and its group.

@@ -2,16 +2,9 @@ package access
 
 import (
 	"context"
-	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
 )
-
-// Departure records a client with write access to a volume, and when it detached.
-type Departure struct {
-	Client Client
-	At     time.Time
-}
 
 // Reserve refuses all clients of a volume as busy, with the reason why, until Unreserve. The volume's recovery points
 // and clones stay accessible. Reserve disconnects nobody: if a client is still attached after a few seconds, it returns
@@ -36,7 +29,7 @@ func (t *Table) tryReserve(volume ident.UUID, why string) (attached *Session, ch
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range t.sortedSessionsLocked() {
-		if p := t.mu.sessions[id]; p.Volume == volume && p.Name == base(p.Name) {
+		if p := t.mu.sessions[id]; p.Volume == volume && p.onVolume() {
 			return p, t.mu.changed
 		}
 	}
@@ -49,12 +42,4 @@ func (t *Table) Unreserve(volume ident.UUID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.mu.reserved, volume)
-}
-
-// LastWriter returns the writer that most recently detached from a volume, or the zero Departure if none has since the
-// table was opened.
-func (t *Table) LastWriter(volume ident.UUID) Departure {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.mu.left[volume]
 }

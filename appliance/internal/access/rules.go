@@ -56,6 +56,8 @@ type Rules struct {
 	ReadOnly   bool // applies to all clients
 	Sharing    bool // several clients may write
 	Revision   uint64
+
+	RequireAuth bool // a protocol that can check neither Users nor TLS is closed; false if both are empty
 }
 
 // open reports whether the rules admit every client.
@@ -66,6 +68,10 @@ func (r *Rules) open() bool {
 // Allows reports whether the volume is available over protocol d: it has no rules, or that frontend can check one.
 func (r *Rules) Allows(d Protocol) bool {
 	switch {
+	case r.RequireAuth && d == ISCSI:
+		return len(r.Users) > 0
+	case r.RequireAuth:
+		return len(r.TLS) > 0
 	case r.open() || len(r.Hosts) > 0:
 		return true
 	case d == ISCSI:
@@ -88,6 +94,7 @@ var initiatorName = regexp.MustCompile(`^(iqn\.[0-9]{4}-[0-9]{2}\.[!-+\--~]+|eui
 
 // normalize converts names to their canonical form and rejects invalid rules.
 func (r *Rules) normalize() error {
+	r.RequireAuth = r.RequireAuth && len(r.Users)+len(r.TLS) > 0
 	errs := []error{
 		api.At("initiators", entries("initiator", r.Initiators, normalInitiator)), api.At("tls", entries("TLS name", r.TLS, normalTLS)),
 		api.At("hosts", entries("host", r.Hosts, normalHost)), api.At("users", r.checkUsers()),

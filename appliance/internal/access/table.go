@@ -38,23 +38,28 @@ type Table struct {
 	leave time.Duration
 	unset Rules // default for a volume without rules
 
+	attachments  attachments // its mutex is taken after mu
+	storingGroup sync.Mutex  // serializes StoreGroup
+
 	mu struct {
 		sync.Mutex
 		records  map[ident.UUID]record
 		closed   map[ident.UUID]string // volumes closed by Close, with the reason
 		reserved map[ident.UUID]string // volumes reserved by Reserve, with the reason
-		left     map[ident.UUID]Departure
+		withheld map[ident.UUID]bool   // see Withhold
+		guards   []*guard
 		sessions map[uint64]*Session
 		last     uint64
 		changed  chan struct{} // closed and replaced when a session ends or rules change
 
 		closedByDefault map[ident.UUID]bool
+		rulesLost       map[ident.UUID]bool                // see CloseUntilSet
 		inRulesFile     map[ident.UUID]bool                // the other records are in defaultsDir
 		ofGroup         map[ident.UUID]map[ident.UUID]bool // the keys of the records, by the group from which they were copied
 	}
 }
 
-// Session represents an attached client. Its fields are immutable.
+// Session represents an attached client. Its exported fields are immutable.
 type Session struct {
 	ID     uint64 // starts at 1
 	Volume ident.UUID
@@ -67,6 +72,17 @@ type Session struct {
 	fixed  bool // read-only regardless of the rules
 	cut    func(error)
 	secret Secret // the secret with which its user authenticated
+
+	host                   hostKey
+	loggedOut, transferred bool // see Ending
+}
+
+// onVolume reports whether the client has attached the volume itself, and not a point or a clone.
+func (p *Session) onVolume() bool { return p.Name == base(p.Name) }
+
+// Ending implements the EndObserver of both frontends.
+func (p *Session) Ending(loggedOut, transferred bool) {
+	p.loggedOut, p.transferred = loggedOut, transferred
 }
 
 // ReadOnly reports whether the client may only read.
@@ -98,7 +114,8 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
 	t.mu.records, t.mu.closedByDefault = make(map[ident.UUID]record), make(map[ident.UUID]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
-	t.mu.reserved, t.mu.left = make(map[ident.UUID]string), make(map[ident.UUID]Departure)
+	t.mu.reserved, t.mu.withheld = make(map[ident.UUID]string), make(map[ident.UUID]bool)
+	t.mu.rulesLost, t.attachments.volumes = make(map[ident.UUID]bool), make(map[ident.UUID][]attachment)
 	t.mu.changed = make(chan struct{})
 	t.mu.inRulesFile, t.mu.ofGroup = make(map[ident.UUID]bool), make(map[ident.UUID]map[ident.UUID]bool)
 	t.addRulesLocked(records)
@@ -131,6 +148,12 @@ func (t *Table) checkLocked(volume ident.UUID, name string, c Client) (bool, err
 	if why := t.mu.closed[volume]; why != "" {
 		return false, refuse("volume %s %s", name, why)
 	}
+	if t.mu.withheld[volume] {
+		return false, &Refusal{Busy: true, Text: "volume " + name + " is closed until its access rules have been loaded from the provider"}
+	}
+	if t.rulesLostLocked(volume) && !t.mu.closedByDefault[volume] && !c.trusted() {
+		return false, refuse("%s", RulesLostText(base(name)))
+	}
 	if t.localOnlyLocked(volume) && !c.trusted() {
 		return false, refuse("volume %s is the copy of a protected machine, and is closed to other computers and users; to grant access, run: weir volume access set %s --host %s",
 			base(name), shell.Word(base(name)), shell.Word(c.Addr.Unmap().String()))
@@ -156,6 +179,9 @@ func (t *Table) Attach(ctx context.Context, volume ident.UUID, name string, c Cl
 	defer cancel()
 	for {
 		p, changed, err := t.try(volume, name, c, readOnly, cut)
+		if err == nil && p.onVolume() {
+			_ = t.SaveAttachments() // it reports a failure itself
+		}
 		if changed == nil {
 			return p, err
 		}
@@ -175,7 +201,7 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	if err != nil {
 		return nil, nil, err
 	}
-	if why := t.mu.reserved[volume]; why != "" && name == base(name) {
+	if why := t.busyLocked(volume); why != "" && name == base(name) {
 		return nil, nil, &Refusal{Busy: true, Text: "volume " + name + " " + why}
 	}
 	rules := t.rulesLocked(volume)
@@ -189,6 +215,10 @@ func (t *Table) try(volume ident.UUID, name string, c Client, readOnly bool, cut
 	t.mu.last++
 	p.ID = t.mu.last
 	t.mu.sessions[p.ID] = p
+	if p.onVolume() {
+		p.host = hostKeyOf(c)
+		t.attachments.begin(p)
+	}
 	return p, nil, nil
 }
 
@@ -204,7 +234,7 @@ func (t *Table) otherWriterLocked(p *Session) *Session {
 		return nil
 	}
 	for _, id := range t.sortedSessionsLocked() {
-		if o := t.mu.sessions[id]; o.Volume == p.Volume && o.Name == p.Name && !o.Reader && o.Client.identity() != p.Client.identity() {
+		if o := t.mu.sessions[id]; o.Volume == p.Volume && o.Name == p.Name && !o.Reader && o.Client.Identity() != p.Client.Identity() {
 			return o
 		}
 	}
@@ -224,12 +254,13 @@ func (t *Table) sortedSessionsLocked() []uint64 {
 func (p *Session) Detach() {
 	t := p.table
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.mu.sessions, p.ID)
-	if !p.Reader && p.Name == base(p.Name) {
-		t.mu.left[p.Volume] = Departure{p.Client, time.Now()}
+	if t.mu.sessions[p.ID] == p && p.onVolume() {
+		t.attachments.end(p)
 	}
+	delete(t.mu.sessions, p.ID)
 	t.wakeLocked()
+	t.mu.Unlock()
+	_ = t.SaveAttachments() // it reports a failure itself
 }
 
 // wakeLocked wakes all goroutines that wait on t.mu.changed.

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -26,11 +25,11 @@ func (s *Servers) Access(_ context.Context, volume string) (api.Access, error) {
 	if err := s.proc.CheckStarted(); err != nil {
 		return api.Access{}, err
 	}
-	id, _, err := s.ruleOwner(volume)
+	id, name, err := s.ruleOwner(volume)
 	if err != nil {
 		return api.Access{}, err
 	}
-	return s.describeRules(id, s.admission.table.Rules(id)), nil
+	return s.describeRules(name, id, s.admission.table.Rules(id)), nil
 }
 
 // SetAccess implements admin.Access.
@@ -46,6 +45,9 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 		return api.Access{}, api.Advise(fmt.Errorf("%w: the rules require client certificates, but this daemon has no certificate authority for clients, so no host could attach", api.ErrInvalid),
 			"start it with --nbd-tls require (or allow) and --nbd-tls-clients FILE")
 	}
+	if in.RequireAuth == nil { // an older client must not open a protocol unknowingly
+		in.RequireAuth = new(s.admission.table.Rules(id).RequireAuth)
+	}
 	r, err := s.admission.table.Set(ctx, id, name, accessRulesOf(in))
 	if err != nil {
 		return api.Access{}, apierr.Wrap(err)
@@ -56,12 +58,18 @@ func (s *Servers) SetAccess(ctx context.Context, volume string, in api.Access) (
 			g.AccessSender.Sync(ctx)
 		}
 	}
-	return s.describeRules(id, r), nil
+	out := s.describeRules(name, id, r)
+	if out.Warning != "" {
+		s.proc.Event("warning", "access.open", out.Warning+"; to restrict it: "+api.RequireAuthCommand(name))
+	}
+	return out, nil
 }
 
-func (s *Servers) describeRules(volume ident.UUID, r access.Rules) api.Access {
+func (s *Servers) describeRules(name string, volume ident.UUID, r access.Rules) api.Access {
 	a := describeAccess(r)
 	a.LocalOnly = s.admission.table.LocalOnly(volume)
+	at := s.proc.Addresses()
+	a.Protocols, a.Warning = effectiveAccess(a, at), bypassWarning(name, a, at)
 	return a
 }
 
@@ -83,7 +91,7 @@ func (s *Servers) ruleOwner(volume string) (ident.UUID, string, error) {
 
 func accessRulesOf(in api.Access) access.Rules {
 	r := access.Rules{Initiators: entriesAs[access.Entry](in.Initiators), TLS: entriesAs[access.Entry](in.TLS),
-		Hosts: entriesAs[access.Entry](in.Hosts), ReadOnly: in.ReadOnly, Sharing: in.Sharing, Revision: in.Revision}
+		Hosts: entriesAs[access.Entry](in.Hosts), ReadOnly: in.ReadOnly, Sharing: in.Sharing, Revision: in.Revision, RequireAuth: in.RequiresAuth()}
 	for _, u := range in.Users {
 		r.Users = append(r.Users, access.User{Name: u.Name, ReadOnly: u.ReadOnly, Secret: access.Secret(u.Secret)})
 	}
@@ -106,6 +114,9 @@ func entriesAs[To, From access.Entry | api.AccessEntry](in []From) []To {
 func describeAccess(r access.Rules) api.Access {
 	out := api.Access{Initiators: entriesAs[api.AccessEntry](r.Initiators), TLS: entriesAs[api.AccessEntry](r.TLS),
 		Hosts: entriesAs[api.AccessEntry](r.Hosts), ReadOnly: r.ReadOnly, Sharing: r.Sharing, Revision: r.Revision}
+	if r.RequireAuth {
+		out.RequireAuth = new(true)
+	}
 	for _, u := range r.Users {
 		out.Users = append(out.Users, api.AccessUser{Name: u.Name, ReadOnly: u.ReadOnly})
 	}
@@ -167,19 +178,22 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
 	}
-	if n.s.proc.HasGateway() {
-		return &rpc.SetAccessReply{}, nil // role all serves only its own groups, by its own rules
-	}
 	var volumes []access.Volume
 	for _, m := range r.GetVolumes() {
-		v, err := accessFromWire(m)
+		v, err := access.FromWire(m)
 		if err != nil {
 			return nil, err
 		}
 		volumes = append(volumes, v)
 	}
 	table := n.s.admission.table
+	if n.s.proc.HasGateway() { // role all serves only its own groups, by its own rules
+		return &rpc.SetAccessReply{}, table.StoreGroup(group, r)
+	}
 	changed, err := table.Copy(ctx, group, gateway, volumes)
+	if err == nil {
+		err = table.StoreGroup(group, r)
+	}
 	if err != nil {
 		return nil, apierr.ToRPC(apierr.Wrap(err))
 	}
@@ -193,6 +207,31 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		}
 	}
 	return reply, nil
+}
+
+// GroupSettings implements raftstore.CloneAccess.
+func (n nodeAccess) GroupSettings(_ context.Context, r *rpc.GroupSettingsRequest) (*rpc.GroupSettingsReply, error) {
+	if err := n.s.proc.CheckStarted(); err != nil {
+		return nil, apierr.ToRPC(err)
+	}
+	group, err := rpc.ToUUID(r.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	var volumes []ident.UUID
+	for _, b := range r.GetVolumes() {
+		id, err := rpc.ToUUID(b)
+		if err != nil {
+			return nil, err
+		}
+		volumes = append(volumes, id)
+	}
+	stored, err := n.s.admission.table.LoadGroup(group, volumes)
+	if errors.Is(err, access.ErrDamaged) { // a retry cannot help, and another node may have them
+		n.s.proc.Event("warning", "access.damaged", fmt.Sprintf("this node cannot give the settings of group %s to its gateway: %v", group, err))
+		err = nil
+	}
+	return &rpc.GroupSettingsReply{Stored: stored}, err
 }
 
 // MissingHypervisorRule is access.Table.MissingHypervisorRule for the clones at a provider node.
@@ -223,27 +262,4 @@ func clonedVolume(served []*clone.Device, name string) (key ident.UUID, volume s
 		return key, "", api.Advise(fmt.Errorf("%w: clones of several volumes called %s are served here", api.ErrConflict, name), "name one, such as %s", served[0].Name())
 	}
 	return key, volume, nil
-}
-
-// accessFromWire decodes the rules that a gateway has sent. The access table validates them.
-func accessFromWire(m *rpc.VolumeAccess) (access.Volume, error) {
-	id, err := rpc.ToUUID(m.GetVolume())
-	if err = errors.Join(err, config.CheckVolumeName(m.GetName())); err != nil {
-		return access.Volume{}, fmt.Errorf("%w: %w", rpc.ErrBadRequest, err)
-	}
-	entries := func(list []*rpc.AccessEntry) (out []access.Entry) {
-		for _, e := range list {
-			out = append(out, access.Entry{Name: e.GetName(), ReadOnly: e.GetReadOnly()})
-		}
-		return out
-	}
-	r := access.Rules{Revision: m.GetRevision(), ReadOnly: m.GetReadOnly(), Sharing: m.GetSharing(),
-		Hosts: entries(m.GetHosts()), Initiators: entries(m.GetInitiators()), TLS: entries(m.GetTls())}
-	for _, u := range m.GetUsers() {
-		r.Users = append(r.Users, access.User{Name: u.GetName(), ReadOnly: u.GetReadOnly(), Secret: access.Secret(u.GetSecret())})
-	}
-	if u := m.GetMutual(); u != nil {
-		r.Mutual = &access.User{Name: u.GetName(), Secret: access.Secret(u.GetSecret())}
-	}
-	return access.Volume{ID: id, Name: m.GetName(), Rules: r}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/nbd"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // admission enforces the access rules at the servers of a gateway or a provider node.
@@ -25,6 +27,11 @@ type admission struct {
 	table      *access.Table
 	refusals   refusalFilter
 }
+
+var (
+	_ nbd.EndObserver   = (*access.Session)(nil)
+	_ iscsi.EndObserver = (*access.Session)(nil)
+)
 
 // nbdClient describes a client of the NBD server.
 func nbdClient(p nbd.Peer) access.Client {
@@ -90,6 +97,7 @@ func (g *admission) authorize(p nbd.Peer, e nbd.ExportInfo) (nbd.Access, error) 
 func (g *admission) attachNBD(ctx context.Context, a nbd.Attempt) (nbd.Attachment, error) {
 	c := nbdClient(a.Peer)
 	c.Privileged = g.privileged(a.Export.Owner, a.Peer.Addr)
+	c.SocketOwner = g.socketOwner(a.Export.Name, a.Peer.Addr)
 	p, err := g.table.Attach(ctx, a.Export.Owner, a.Export.Name, c, a.Access.ReadOnly, a.Cut)
 	if err != nil {
 		return nil, g.refused("nbd", a.Export.Name, c, err)
@@ -107,6 +115,7 @@ func (s *Servers) AttachISCSI(a iscsi.Attempt) (iscsi.Attachment, error) {
 	name := a.Target.Alias
 	c := iscsiClient(a)
 	c.Privileged = g.privileged(a.Target.Owner, a.Peer)
+	c.SocketOwner = g.socketOwner(name, a.Peer)
 	p, err := g.table.Attach(context.Background(), a.Target.Owner, name, c, g.clones.ReadOnly(name), func(error) { a.Cut() })
 	var r *access.Refusal
 	if errors.As(err, &r) && r.Busy {
@@ -127,10 +136,49 @@ func (g *admission) refused(frontend, volume string, c access.Client, err error)
 	if !errors.As(err, &r) {
 		return err
 	}
-	if g.refusals.first(frontend + volume + c.String() + r.Text) {
+	reason := strings.ReplaceAll(r.Text, c.Remote, "") // each attempt comes from another port
+	if g.refusals.first(frontend + volume + c.Addr.String() + c.Initiator + reason) {
 		g.proc.Event("warning", "access.refused", c.String()+" was refused: "+r.Text)
 	}
 	return nbd.Refuse("%s", r.Text)
+}
+
+// deniedISCSI publishes an event for a login that the iSCSI target has refused by itself. The client has not authenticated, so the
+// names that it sends do not make a refusal new.
+func (g *admission) deniedISCSI(d iscsi.Denial) {
+	if !g.refusals.first("denied " + d.Target.Alias + addressOf(d.Peer).String()) {
+		return
+	}
+	text := fmt.Sprintf("initiator %q at %s was refused", d.Initiator, d.Peer)
+	if volume, _, _ := strings.Cut(d.Target.Alias, "@"); volume != "" {
+		text += fmt.Sprintf(" at volume %s: %v; see: weir volume access show %s", d.Target.Alias, d.Reason, shell.Word(volume))
+	} else {
+		text += fmt.Sprintf(" in a discovery: %v", d.Reason)
+	}
+	g.proc.Event("warning", "access.refused", text)
+}
+
+// ForgetHosts implements admin.Access. It also works while the volume's group is closed.
+func (s *Servers) ForgetHosts(_ context.Context, in api.ForgetHostsRequest) (out api.ForgottenHosts, err error) {
+	if err := s.groups.Up(); err != nil {
+		return out, err
+	}
+	_, v, unknown := s.groups.Volume(in.Volume)
+	if unknown == nil {
+		in.Volume = v.Name()
+	}
+	out.Hosts, err = s.admission.table.Forget(in.Volume, in.Host)
+	for _, h := range out.Hosts {
+		s.proc.Event("warning", "session.forgotten", fmt.Sprintf("an operator has stated that %s no longer has volume %s mounted", h, h.Volume))
+	}
+	switch {
+	case err != nil || len(out.Hosts) > 0:
+		return out, err
+	case unknown == nil && in.Host != "":
+		return out, api.Advise(fmt.Errorf("%w: disconnected host %q of volume %s", api.ErrNotFound, in.Host, in.Volume),
+			"to see their names, run: weir session list --disconnected")
+	}
+	return out, unknown
 }
 
 // DropSession implements admin.Access.

@@ -38,7 +38,7 @@ func (s *Servers) StartForClones() error {
 			return err
 		}
 		s.iscsi = iscsi.NewServer(cloneTargets{cloneExports{s.clones}, rules}, iscsi.Options{MemoryTotal: s.proc.Memory.ISCSI,
-			Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI})
+			Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Denied: s.admission.deniedISCSI})
 		s.serve("iSCSI target for clones", list, s.iscsi)
 		s.proc.SetAddresses(func(at *api.Addresses) { at.ISCSI, at.ISCSIListeners = addressesOf(list) })
 	}

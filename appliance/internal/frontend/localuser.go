@@ -25,14 +25,15 @@ func (g *admission) privileged(volume ident.UUID, client net.Addr) bool {
 	}
 	const attempts = 3 // the kernel's list can skip a socket while others are being closed
 	for range attempts {
-		if owners := socketOwners(client.(*net.TCPAddr).AddrPort()); len(owners) > 0 {
+		if owners := socketsAt(client.(*net.TCPAddr).AddrPort()); len(owners) > 0 {
 			return !slices.ContainsFunc(owners, unprivileged)
 		}
 	}
 	return false
 }
 
-func unprivileged(uid string) bool {
+func unprivileged(s socket) bool {
+	uid := s.uid
 	if uid == "0" || uid == strconv.Itoa(os.Geteuid()) {
 		return false
 	}
@@ -40,8 +41,10 @@ func unprivileged(uid string) bool {
 	return err != nil || !slices.Contains(qemuUsers, u.Username)
 }
 
-// socketOwners returns the user ID of each connected TCP socket with a local address. See proc_net(5).
-func socketOwners(local netip.AddrPort) (uids []string) {
+type socket struct{ uid, inode string }
+
+// socketsAt returns the connected TCP sockets with a local address. See proc_net(5).
+func socketsAt(local netip.AddrPort) (sockets []socket) {
 	const address, state, uid, inode, listening = 1, 3, 7, 9, "0A"
 	mapped := local.Addr().As16()
 	for file, ip := range map[string][]byte{"/proc/net/tcp": local.Addr().Unmap().AsSlice(), "/proc/net/tcp6": mapped[:]} {
@@ -54,9 +57,9 @@ func socketOwners(local netip.AddrPort) (uids []string) {
 		for line := range strings.Lines(string(table)) {
 			// A closed socket has no inode, and is listed as root's.
 			if f := strings.Fields(line); len(f) > inode && f[address] == string(wanted) && f[state] != listening && f[inode] != "0" {
-				uids = append(uids, f[uid])
+				sockets = append(sockets, socket{f[uid], f[inode]})
 			}
 		}
 	}
-	return uids
+	return sockets
 }

@@ -42,6 +42,7 @@ type Servers struct {
 	nbd       *nbd.Server   // nil if turned off
 	iscsi     *iscsi.Server // nil if turned off
 	listening []*listening
+	unflushed unflushedSessions
 }
 
 // Clones provides the devices of the clones that hosts can attach.
@@ -67,6 +68,10 @@ func (s *Servers) StartForVolumes(of *group.Shared) error {
 		return err
 	}
 	s.WarnExposed()
+	s.proc.Closers.Every("checks of the sessions", sessionCheckInterval, func(context.Context) {
+		_ = of.Access.SaveAttachments() // it reports a failure itself
+		s.CheckFlushes(time.Now())
+	})
 	return nil
 }
 
@@ -129,7 +134,7 @@ func (s *Servers) startISCSI(of *group.Shared) error {
 	s.iscsi = iscsi.NewServer(s.VolumeTargets(), iscsi.Options{
 		Logger: s.proc.Log.With("room", "iscsi"), Attach: s.AttachISCSI, Reservations: of.Reservations, Modes: modeStore{of.File, s.groups},
 		MemoryTotal: s.proc.Memory.ISCSI, PortalAddress: advertisedPortals(s.proc.Config), Portals: s.portalsOf(list),
-		SaveAllReservations: s.proc.InPair, BeforeReply: s.proc.BeforeReply,
+		SaveAllReservations: s.proc.InPair, BeforeReply: s.proc.BeforeReply, Denied: s.admission.deniedISCSI,
 	})
 	s.serve("iSCSI target", list, s.iscsi)
 	s.proc.SetAddresses(func(at *api.Addresses) {
@@ -282,7 +287,7 @@ const exposedWarningsMax = 5
 func (s *Servers) WarnExposed() {
 	open := 0
 	look := func(name string, id ident.UUID) {
-		if text, action := api.Exposure(name, s.describeRules(id, s.admission.table.Rules(id)), s.proc.Addresses()); text != "" {
+		if text, action := api.Exposure(name, s.describeRules(name, id, s.admission.table.Rules(id)), s.proc.Addresses()); text != "" {
 			if open++; open <= exposedWarningsMax {
 				s.proc.Event("warning", "access.open", text+"; to restrict it: "+action)
 			}

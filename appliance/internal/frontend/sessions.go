@@ -26,6 +26,7 @@ func (s *Servers) Sessions() []api.Session {
 	}
 	for i := range out {
 		at[sessions[i].ID] = &out[i]
+		out[i].Warning = s.unflushed.warning(sessions[i].ID)
 	}
 	if d := s.nbd; d != nil {
 		for _, x := range d.Sessions() {

@@ -129,7 +129,7 @@ func (r *accessSender) send(ctx context.Context, node string, volumes []access.V
 	group, gateway := r.g.Path.ID(), r.g.Shared.GatewayID
 	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
 	for _, v := range volumes {
-		q.Volumes = append(q.Volumes, accessToWire(v))
+		q.Volumes = append(q.Volumes, v.ToWire())
 	}
 	reply, err := rpc.NewClonesClient(r.g.Cluster.Conn).SetAccess(ctx, q)
 	return reply.GetShut(), err
@@ -158,24 +158,4 @@ func (r *accessSender) Prepare(ctx context.Context, node string) error {
 				"of certificates; or change them: weir volume access set %s", shell.Word(shut[0]))
 	}
 	return apierr.FromCluster(err)
-}
-
-// accessToWire encodes a volume's rules, including their secrets.
-func accessToWire(v access.Volume) *rpc.VolumeAccess {
-	entries := func(list []access.Entry) (out []*rpc.AccessEntry) {
-		for _, e := range list {
-			out = append(out, &rpc.AccessEntry{Name: e.Name, ReadOnly: e.ReadOnly})
-		}
-		return out
-	}
-	r := v.Rules
-	m := &rpc.VolumeAccess{Volume: v.ID[:], Name: v.Name, Revision: r.Revision, ReadOnly: r.ReadOnly, Sharing: r.Sharing,
-		Hosts: entries(r.Hosts), Initiators: entries(r.Initiators), Tls: entries(r.TLS)}
-	for _, u := range r.Users {
-		m.Users = append(m.Users, &rpc.AccessEntry{Name: u.Name, ReadOnly: u.ReadOnly, Secret: string(u.Secret)})
-	}
-	if u := r.Mutual; u != nil {
-		m.Mutual = &rpc.AccessEntry{Name: u.Name, Secret: string(u.Secret)}
-	}
-	return m
 }

@@ -81,6 +81,9 @@ func (g *Shared) openAccess() (*access.Table, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := table.KeepAttachments(recordfile.File(filepath.Join(g.Proc.Config.Data, "attachments.json")), g.reportRepair); err != nil {
+		return nil, err
+	}
 	g.noteAccessRules(!missing)
 	table.AfterStore = func() { g.noteAccessRules(true) }
 	return table, g.Proc.Files.Remove(marker)

@@ -6,6 +6,7 @@ import (
 	"github.com/weirstor/weir/appliance/lab"
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/blocksync"
 )
@@ -30,9 +31,21 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 		if n, ok := sent.Encodings[v.ID()]; ok {
 			out.Chunks, out.Scrambled = lab.Counts(&n), g.scrambled.update(v.ID(), sent.Scrambled[v.ID()])
 		}
+		out.Disconnected = g.Shared.Access.Disconnected(v.ID().UUID)
 		out.Attach = targetname.Attach(addresses, v.Name(), v.ID().UUID)
 		return out
 	}
+}
+
+// Hosts lists the hosts that may have cached data of the group's volumes.
+func (g *Group) Hosts() []api.AttachedHost { return g.Shared.Access.Hosts(g.VolumeIDs()...) }
+
+// VolumeIDs returns the IDs by which the access table knows the group's volumes.
+func (g *Group) VolumeIDs() (ids []ident.UUID) {
+	for _, v := range g.Path.Volumes() {
+		ids = append(ids, v.ID().UUID)
+	}
+	return ids
 }
 
 // Content returns the present content of a volume, or nil if there is no such volume. Its reads do not count as a host's.

@@ -40,6 +40,7 @@ type Server interface {
 // AccessSetter is implemented by a Server that enforces the access rules of its volumes.
 type AccessSetter interface {
 	SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.SetAccessReply, error)
+	GroupSettings(ctx context.Context, r *rpc.GroupSettingsRequest) (*rpc.GroupSettingsReply, error)
 }
 
 // SetAccess implements rpc.ClonesServer.
@@ -50,6 +51,16 @@ func (s *Service) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rpc.
 		}
 		return nil, fmt.Errorf("%w: node %s keeps no access rules", rpc.ErrBadRequest, s.raft.Name())
 	}, rpc.ClonesClient.SetAccess)
+}
+
+// GroupSettings implements rpc.ClonesServer.
+func (s *Service) GroupSettings(ctx context.Context, r *rpc.GroupSettingsRequest) (*rpc.GroupSettingsReply, error) {
+	return atNode(ctx, s, r, func(c Server, ctx context.Context, r *rpc.GroupSettingsRequest) (*rpc.GroupSettingsReply, error) {
+		if a, ok := c.(AccessSetter); ok {
+			return a.GroupSettings(ctx, r)
+		}
+		return &rpc.GroupSettingsReply{}, nil
+	}, rpc.ClonesClient.GroupSettings)
 }
 
 // ServeClone implements rpc.ClonesServer.

@@ -68,6 +68,11 @@ func (s *SessionService) ChangeHost(ctx context.Context, r *rpc.ChangeHostReques
 	if next.GetVersion() != old.GetVersion() {
 		return nil, fmt.Errorf("%w: another version of the record of %s", rpc.ErrExists, host)
 	}
+	if len(next.GetOrders()) > 0 { // an older node does not show them to the gateway
+		if err := s.levels.RequireEnabled(ctx, meta.LevelServing); err != nil {
+			return nil, err
+		}
+	}
 	next.Role, next.Name = host.Role, host.Name
 	data, err := inventory.Encode(next, meta.MaxInventoryBytes)
 	if err == nil {

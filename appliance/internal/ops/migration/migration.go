@@ -372,6 +372,9 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 		return cutoverError(x.g.Name, m, err)
 	}
 	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes were first held", x.g.Name, m.Point, m.Downtime))
+	if hosts := x.g.Hosts(); len(hosts) > 0 {
+		x.g.Event("warning", "migration.attached", api.DescribeHosts(hosts)+". Data that a host had only in its cache is not at the destination")
+	}
 	return nil
 }
 
@@ -396,7 +399,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "start one with: weir migrate start%s", api.GroupArgument(x.g.Name))
 	}
 	out := api.Migration{ID: m.ID, Group: x.g.Name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
-		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting()}
+		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting(), Hosts: x.g.Hosts()}
 	if running {
 		out.State = string(migrate.Cutting)
 	}

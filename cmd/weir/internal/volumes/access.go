@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,11 +21,11 @@ import (
 
 // accessFlags holds the flags of weir volume access set.
 type accessFlags struct {
-	hosts, initiators, users, tls []string
-	mutual                        string
-	readOnly, sharing             config.Switch
-	stdin                         io.Reader
-	stderr                        io.Writer
+	hosts, initiators, users, tls  []string
+	mutual                         string
+	readOnly, sharing, requireAuth config.Switch
+	stdin                          io.Reader
+	stderr                         io.Writer
 }
 
 func accessCommand(r *cli.Remote) *cobra.Command {
@@ -51,7 +50,10 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 			if err := f.apply(c, &a); err != nil {
 				return a, err
 			}
-			return d.SetAccess(c.Context(), args[0], a)
+			a.Protocols, a.Warning = nil, ""
+			a, err = d.SetAccess(c.Context(), args[0], a)
+			warnOfBypass(c, args[0], a)
+			return a, err
 		}, showAccess),
 	}
 	p := set.Flags()
@@ -62,10 +64,28 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 	p.StringVar(&f.mutual, "mutual", "", "`NAME=FILE`: the target's own name and secret, for mutual CHAP")
 	p.Var(&f.readOnly, "read-only", "on: hosts may only read")
 	p.Var(&f.sharing, "sharing", "on: several clients may write at a time")
+	p.Var(&f.requireAuth, "require-auth", "on: with --user or --tls, close the protocol that can check neither, even for the listed hosts")
 	c.AddCommand(set,
-		cli.FromCall(r, calls.GetAccess, nil, showAccess, &cobra.Command{Use: "show", Short: "Show the access rules of a volume"}),
+		showAccessCommand(r),
 		cli.FromCall(r, calls.SetAccess, nil, showAccess, &cobra.Command{Use: "clear", Short: "Remove all access rules, so that every host may attach the volume"}))
 	return c
+}
+
+func showAccessCommand(r *cli.Remote) *cobra.Command {
+	c := &cobra.Command{Use: "show VOLUME", Short: "Show the access rules of a volume", Args: cobra.ExactArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
+			a, err := d.Access(c.Context(), args[0])
+			warnOfBypass(c, args[0], a)
+			return a, err
+		}, showAccess)}
+	cli.AddWatch(c)
+	return c
+}
+
+func warnOfBypass(c *cobra.Command, volume string, a api.Access) {
+	if a.Warning != "" {
+		fmt.Fprintln(c.ErrOrStderr(), api.Step("warning: "+a.Warning+". To close that protocol, run", api.RequireAuthCommand(volume)))
+	}
 }
 
 // apply changes a according to the flags that were given.
@@ -85,6 +105,9 @@ func (f *accessFlags) apply(c *cobra.Command, a *api.Access) error {
 	}
 	if given("sharing") {
 		a.Sharing = bool(f.sharing)
+	}
+	if given("require-auth") {
+		a.RequireAuth = new(bool(f.requireAuth))
 	}
 	var errs []error
 	if given("user") {
@@ -198,6 +221,9 @@ func showAccess(p *output.Printer, a api.Access) {
 	} else {
 		p.Line("one client may write at a time")
 	}
+	for _, x := range a.Protocols {
+		p.Line("%s is %s", x.Title(), x.Text)
+	}
 }
 
 func permissionText(readOnly bool) string {
@@ -205,41 +231,4 @@ func permissionText(readOnly bool) string {
 		return "reads"
 	}
 	return "reads and writes"
-}
-
-// SessionCommand returns weir session.
-func SessionCommand() *cobra.Command {
-	r := &cli.Remote{}
-	c := &cobra.Command{Use: "session", Short: "Manage the connections of hosts: list, drop"}
-	r.AddFlags(c)
-	c.AddCommand(
-		&cobra.Command{Use: "list", Short: "List the attached hosts", Args: cobra.NoArgs,
-			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Session, error) {
-				return d.Sessions(c.Context())
-			}, func(p *output.Printer, list []api.Session) { showSessions(p, list, time.Now()) })},
-		cli.FromCall(r, calls.DropSession, nil, nil, &cobra.Command{Use: "drop", Short: "Disconnect a host; it can reconnect if the access rules allow that"}))
-	return c
-}
-
-func showSessions(p *output.Printer, list []api.Session, now time.Time) {
-	if len(list) == 0 {
-		p.Line("no host is attached")
-		return
-	}
-	p.Row("SESSION", "VOLUME", "PROTOCOL", "FROM", "WHO", "RIGHTS", "FOR", "READ", "WRITTEN", "COMMANDS", "IN FLIGHT")
-	for _, s := range list {
-		protocol := s.Door
-		if s.TLS {
-			protocol += "+tls"
-		}
-		who := output.OrDash(s.Name)
-		if s.User != "" {
-			who += " as " + s.User
-		}
-		right := "rw"
-		if s.ReadOnly {
-			right = "ro"
-		}
-		p.Row(s.ID, s.Volume, protocol, s.Remote, who, right, now.Sub(s.Since).Round(time.Second), output.USize(s.ReadBytes), output.USize(s.WrittenBytes), s.Commands, s.InFlight)
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -65,18 +64,4 @@ func (r *Reverter) checkOtherVolumes(items []item) error {
 		}
 	}
 	return nil
-}
-
-// reconnectWindow is how long a detached host is assumed to have possibly only lost its connection.
-const reconnectWindow = 10 * time.Minute
-
-// recentWriters lists the hosts that may reconnect automatically and write their cached data over the reverted volume.
-func (r *Reverter) recentWriters(items []item) (warnings []string) {
-	for _, it := range items {
-		if d := r.opt.Access.LastWriter(it.id.UUID); time.Since(d.At) < reconnectWindow {
-			warnings = append(warnings, fmt.Sprintf("%s left %s %s ago: if it still has the volume mounted, restart it before it connects again",
-				d.Client, it.was.Name, time.Since(d.At).Round(time.Second)))
-		}
-	}
-	return warnings
 }

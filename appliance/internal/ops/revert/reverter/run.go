@@ -43,7 +43,7 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 		r.opt.Group.SetSpan(r.latest().Span) // prepare may have opened one
 		return out, 0, err
 	}
-	out.Before, out.Warnings = rec.Before, append(out.Warnings, r.recentWriters(items)...)
+	out.Before = rec.Before
 	if q.Writing != nil {
 		q.Writing()
 	}
@@ -51,14 +51,20 @@ func (r *Reverter) Run(ctx context.Context, q Request) (out api.Revert, end iden
 	return out, r.latest().Span.End, err
 }
 
-// reserve keeps hosts from attaching the volumes, including those that are not recreated yet. It does not disconnect an attached
-// host, because an initiator would reconnect with its cached data.
+// reserve keeps hosts from attaching the volumes, including those that are not recreated yet. Each volume gets its own reservation,
+// which outlasts a revert that stops half way.
 func (r *Reverter) reserve(ctx context.Context, items []item) error {
+	var volumes []ident.UUID
 	for _, it := range items {
-		if p := r.opt.Access.Reserve(ctx, it.id.UUID, beingReverted); p != nil {
-			return api.Advise(fmt.Errorf("%w: volume %s is attached by %s (session %d)", api.ErrConflict, p.Name, p.Client, p.ID),
-				"unmount and detach it there, or shut that machine down; then run the command again")
-		}
+		volumes = append(volumes, it.id.UUID)
+	}
+	release, err := r.opt.Access.Guard(ctx, beingReverted, volumes...)
+	if err != nil {
+		return err
+	}
+	defer release()
+	for _, id := range volumes {
+		r.opt.Access.Reserve(ctx, id, beingReverted)
 	}
 	return nil
 }

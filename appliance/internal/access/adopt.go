@@ -1,0 +1,91 @@
+package access
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// Withhold refuses all clients of a volume, its points and its clones as busy while on is set, or until Set is called. It is for the
+// time in which a gateway has a group, but not yet its rules. The setting is not stored.
+func (t *Table) Withhold(volume ident.UUID, on bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if on {
+		t.mu.withheld[volume] = true
+	} else {
+		delete(t.mu.withheld, volume)
+	}
+}
+
+// CloseUntilSet is like CloseByDefault for a volume whose rules are lost, but setting empty rules opens the volume too.
+func (t *Table) CloseUntilSet(volume ident.UUID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.rulesLost[volume] = true
+}
+
+func (t *Table) rulesLostLocked(volume ident.UUID) bool {
+	return t.mu.rulesLost[volume] && t.mu.records[volume].rules.Revision == 0
+}
+
+// RulesLostText explains the effect of CloseUntilSet in one line.
+func RulesLostText(volume string) string {
+	return fmt.Sprintf("volume %s is closed to other computers and users, because the provider does not have its access rules; "+
+		"enter them with: weir volume access set %s; or open it to every host with: weir volume access clear %[2]s", volume, shell.Word(volume))
+}
+
+// Export returns a volume's rules for the nodes. known is false while CloseUntilSet is in effect.
+func (t *Table) Export(id ident.UUID, name string) (v Volume, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rec := t.mu.records[id]
+	v = Volume{ID: id, Name: name, Rules: rec.rules.clone()}
+	if rec.from.Revision == rec.rules.Revision {
+		v.Author = rec.from.Gateway
+	}
+	return v, !t.rulesLostLocked(id)
+}
+
+// Adopt stores the rules that a group had at its previous gateway, as durably as Set. Each volume must name its author, and self is this
+// gateway. Rules that this gateway already had do not undo its later changes, and rules that were never set replace nothing.
+func (t *Table) Adopt(ctx context.Context, group, self ident.UUID, volumes []Volume) error {
+	cut, err := t.adopt(group, self, volumes)
+	if err != nil {
+		return err
+	}
+	return t.waitForEnd(ctx, cut)
+}
+
+func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	news := make(map[ident.UUID]record)
+	for _, v := range volumes {
+		old, r := t.mu.records[v.ID], v.Rules.clone()
+		from := origin{group, v.Author, r.Revision}
+		ownEarlier := v.Author == self && r.Revision <= old.rules.Revision
+		if r.Revision == 0 || ownEarlier || old.from == from {
+			continue
+		}
+		if err := r.normalize(); err != nil {
+			return nil, fmt.Errorf("volume %s: %w", v.Name, err)
+		}
+		r.Revision = max(r.Revision, old.rules.Revision+1)
+		news[v.ID] = record{v.Name, r, from}
+	}
+	if len(news) > 0 {
+		if err := t.writeLocked(news); err != nil {
+			return nil, err
+		}
+	}
+	for _, v := range volumes {
+		delete(t.mu.rulesLost, v.ID)
+	}
+	for id, rec := range news {
+		cut = append(cut, t.disconnectLocked(id, &rec.rules)...)
+	}
+	return cut, nil
+}

@@ -1,0 +1,122 @@
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// groupsDir has a file for each group at a node, with the rules and settings that its gateway has sent. They are separate from the
+// rules of the node's clones, which an operator may change without affecting the group.
+const groupsDir = "groups"
+
+func (t *Table) groupFile(group ident.UUID) string {
+	return filepath.Join(t.dir, groupsDir, group.String())
+}
+
+// CompareVersions orders two copies of a group's settings by their age, oldest first.
+func CompareVersions(a, b *rpc.SetAccessRequest) int {
+	return cmp.Or(cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetSequence(), b.GetSequence()))
+}
+
+// StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a later request has overtaken it.
+func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
+	t.storingGroup.Lock()
+	defer t.storingGroup.Unlock()
+	old, _ := t.readGroup(group) // a damaged file is replaced
+	next := proto.CloneOf(r)
+	for _, v := range next.Volumes {
+		if len(v.Author) == 0 {
+			v.Author = r.GetGateway()
+		}
+	}
+	if next.Term == 0 && old != nil {
+		next = withRules(old, next.Volumes)
+	}
+	if old != nil && next.Term == old.Term && next.Sequence <= old.Sequence {
+		return nil
+	}
+	plain, err := proto.Marshal(next)
+	if err != nil {
+		return err
+	}
+	encrypted, err := encrypt(t.key, label(group, "group", ""), Secret(plain))
+	if err != nil {
+		return err
+	}
+	if err := t.files.MkdirAll(filepath.Join(t.dir, groupsDir)); err != nil {
+		return err
+	}
+	return t.files.Replace(t.groupFile(group), encrypted)
+}
+
+// withRules returns a copy of stored with the rules of a request that has no version. As in Copy, rules that were never set replace nothing.
+func withRules(stored *rpc.SetAccessRequest, volumes []*rpc.VolumeAccess) *rpc.SetAccessRequest {
+	next := proto.CloneOf(stored)
+	index := make(map[string]int)
+	for i, v := range next.Volumes {
+		index[string(v.Volume)] = i
+	}
+	for _, v := range volumes {
+		i, known := index[string(v.Volume)]
+		if known && v.Revision > 0 {
+			next.Volumes[i] = v
+		} else if !known && len(next.Volumes) < copiesMax {
+			next.Volumes = append(next.Volumes, v)
+		}
+	}
+	if !proto.Equal(next, stored) {
+		next.Sequence++
+	}
+	return next
+}
+
+func (t *Table) readGroup(group ident.UUID) (*rpc.SetAccessRequest, error) {
+	encrypted, err := os.ReadFile(t.groupFile(group))
+	if err != nil {
+		return nil, err
+	}
+	stored := new(rpc.SetAccessRequest)
+	plain, err := decrypt(t.key, label(group, "group", ""), encrypted)
+	if err == nil {
+		err = proto.Unmarshal([]byte(plain), stored)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, t.groupFile(group), err)
+	}
+	return stored, nil
+}
+
+// LoadGroup returns what StoreGroup has kept. Where that lacks the rules of one of the given volumes, it adds those that Copy has
+// received, because a gateway may have been lost before the node was upgraded. The error is ErrDamaged if the group's file is.
+func (t *Table) LoadGroup(group ident.UUID, volumes []ident.UUID) (*rpc.SetAccessRequest, error) {
+	stored, err := t.readGroup(group)
+	if errors.Is(err, os.ErrNotExist) {
+		stored, err = new(rpc.SetAccessRequest), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	hasRules := make(map[string]bool)
+	for _, v := range stored.Volumes {
+		hasRules[string(v.Volume)] = v.Revision > 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var copied []*rpc.VolumeAccess
+	for _, id := range volumes {
+		rec := t.mu.records[Key(group, id)]
+		if rec.from.Group == group && !hasRules[string(id[:])] {
+			rec.rules.Revision = rec.from.Revision
+			copied = append(copied, Volume{id, rec.name, rec.rules, rec.from.Gateway}.ToWire())
+		}
+	}
+	return withRules(stored, copied), nil
+}

@@ -1,0 +1,116 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// guard keeps hosts away from volumes whose content is being replaced.
+type guard struct {
+	why     string
+	volumes []ident.UUID
+}
+
+// Guard must precede every operation that replaces the content of volumes. It returns the error of CheckNoHosts, after waiting a few
+// seconds for hosts that are just detaching. Otherwise it refuses all clients as busy, with the reason why, until release is called.
+// release may be called more than once. Recovery points and clones stay accessible.
+//
+// Guard disconnects nobody, because an initiator would reconnect with its cached data.
+func (t *Table) Guard(ctx context.Context, why string, volumes ...ident.UUID) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, t.leave)
+	defer cancel()
+	g := &guard{why, slices.Clone(volumes)}
+	for {
+		hosts, changed := t.tryGuard(g)
+		if len(hosts) == 0 {
+			return func() { t.endGuard(g) }, nil
+		}
+		if !slices.ContainsFunc(hosts, connected) {
+			return nil, errAttached(hosts)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, errAttached(hosts)
+		}
+	}
+}
+
+func (t *Table) tryGuard(g *guard) (hosts []api.AttachedHost, changed <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	hosts = t.hostsLocked(g.volumes)
+	if len(hosts) == 0 {
+		t.mu.guards = append(t.mu.guards, g)
+	}
+	return hosts, t.mu.changed
+}
+
+func (t *Table) endGuard(g *guard) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.guards = slices.DeleteFunc(t.mu.guards, func(x *guard) bool { return x == g })
+}
+
+// busyLocked returns why a volume is guarded or reserved, or "".
+func (t *Table) busyLocked(volume ident.UUID) string {
+	for _, g := range t.mu.guards {
+		if slices.Contains(g.volumes, volume) {
+			return g.why
+		}
+	}
+	return t.mu.reserved[volume]
+}
+
+// CheckNoHosts returns api.ErrConflict, with the names of the hosts and advice, unless the result of Hosts is empty.
+func (t *Table) CheckNoHosts(volumes ...ident.UUID) error {
+	if hosts := t.Hosts(volumes...); len(hosts) > 0 {
+		return errAttached(hosts)
+	}
+	return nil
+}
+
+// Hosts lists the hosts that may have cached data of the volumes: first the connected ones, and then those that never logged out.
+func (t *Table) Hosts(volumes ...ident.UUID) []api.AttachedHost {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.hostsLocked(volumes)
+}
+
+func (t *Table) hostsLocked(volumes []ident.UUID) (hosts []api.AttachedHost) {
+	for _, id := range t.sortedSessionsLocked() {
+		if p := t.mu.sessions[id]; p.onVolume() && slices.Contains(volumes, p.Volume) {
+			hosts = append(hosts, api.AttachedHost{Volume: p.Name, Protocol: string(p.Client.Protocol), Name: p.Client.hostName(),
+				Remote: p.Client.Remote, Since: p.Since, Session: strconv.FormatUint(id, 10)})
+		}
+	}
+	for _, volume := range volumes {
+		hosts = append(hosts, t.Disconnected(volume)...)
+	}
+	return hosts
+}
+
+func connected(h api.AttachedHost) bool { return h.Session != "" }
+
+func errAttached(hosts []api.AttachedHost) error {
+	var steps, forget []string
+	if slices.ContainsFunc(hosts, connected) {
+		steps = append(steps, "unmount and detach it there, or shut that host down")
+	}
+	for _, h := range hosts {
+		if !connected(h) {
+			forget = append(forget, "weir session forget "+shell.Word(h.Volume))
+		}
+	}
+	if len(forget) > 0 {
+		steps = append(steps, api.Step("a disconnected host can reconnect by itself, and would damage the new content with its cached data. "+
+			"Once it is off, has been restarted, or has unmounted the volume, run at this gateway", slices.Compact(forget)...))
+	}
+	return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, api.DescribeHosts(hosts)), "%s", api.Steps(steps...))
+}

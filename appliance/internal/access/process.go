@@ -1,0 +1,79 @@
+package access
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+)
+
+// process identifies a client on this computer. Its cache ends with it, so it cannot reconnect with outdated data afterwards.
+type process struct {
+	Computer string `json:"computer"` // host name and PID namespace
+	Boot     string `json:"boot"`     // the kernel's boot ID
+	PID      int    `json:"pid"`
+	Start    string `json:"start,omitempty"` // in clock ticks since the boot; empty if /proc hides the process
+}
+
+// relays are the prefixes of the names of programs that connect for the kernel or for another client, whose cache outlives them.
+var relays = []string{"iscsid", "iscsistart", "nbd-client", "qemu-nbd", "qemu-storage", "nbdkit", "ssh", "stunnel", "socat", "nc",
+	"haproxy", "nginx", "docker-proxy", "systemd", "passt", "pasta", "slirp"}
+
+// thisBoot returns the fields that all running processes share.
+var thisBoot = sync.OnceValue(func() process {
+	host, _ := os.Hostname() // a value that cannot be read stays empty
+	namespace, _ := os.Readlink("/proc/self/ns/pid")
+	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return process{Computer: host + " " + namespace, Boot: strings.TrimSpace(string(boot))}
+})
+
+// processOf returns the process that holds the cache of c, or the zero value if that is not known.
+func processOf(c Client) process {
+	p := thisBoot()
+	p.PID = cmp.Or(c.Process, c.SocketOwner)
+	if p.PID == 0 {
+		return process{}
+	}
+	stat := statOf(p.PID)
+	if slices.ContainsFunc(relays, func(prefix string) bool { return strings.HasPrefix(stat.name, prefix) }) {
+		return process{}
+	}
+	p.Start = stat.start
+	return p
+}
+
+// ended reports whether the process is known to have ended.
+func (p process) ended() bool {
+	here := thisBoot()
+	if p.PID <= 0 || p.Computer != here.Computer {
+		return false
+	}
+	if p.Boot != here.Boot || errors.Is(syscall.Kill(p.PID, 0), syscall.ESRCH) {
+		return true
+	}
+	stat := statOf(p.PID)
+	reused := p.Start != "" && stat.start != "" && stat.start != p.Start
+	return stat.zombie || reused
+}
+
+type processStat struct {
+	name, start string
+	zombie      bool
+}
+
+// statOf returns the zero value for a process that is hidden or does not exist. See proc_pid_stat(5).
+func statOf(pid int) processStat {
+	const state, start = 0, 19 // indexes of the fields after the name
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, text, _ := strings.Cut(string(b), "(")
+	end := strings.LastIndexByte(text, ')')
+	fields := strings.Fields(text[end+1:])
+	if end < 0 || len(fields) <= start {
+		return processStat{}
+	}
+	return processStat{name: text[:end], start: fields[start], zombie: fields[state] == "Z"}
+}
