@@ -120,7 +120,7 @@ func TestGuideLocks(t *testing.T) {
 	})
 }
 
-// TestGuideRetention follows the Retention section of points.md. Then three hours pass, and the gateway's clock alone jumps many hours
+// TestGuideRetention follows retention.md. Then three hours pass, and the gateway's clock alone jumps many hours
 // forwards and backwards.
 //
 //weir:extra

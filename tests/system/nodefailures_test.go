@@ -256,7 +256,7 @@ func (m *machinePark) loseBucket(s3 *buckettest.Server) {
 	}
 }
 
-// TestGuideGrowing follows cluster.md from weir up to a gateway with three nodes.
+// TestGuideGrowing follows nodes.md from weir up to a gateway with three nodes.
 //
 //weir:full-only
 func TestGuideGrowing(t *testing.T) {
