@@ -20,4 +20,5 @@
 //     docs/formats/README.md, and update the versions in the examples of docs/guide/upgrade.md and docs/guide/pair.md.
 //
 // The archives of steps 8 and 9 contain the host name, so record them under a neutral one, for example with unshare --uts.
+// TestReleasedVolumeFailback has archives of release 0.5.0 only. They are recorded in the same way, which needs strace.
 package compat

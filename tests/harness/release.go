@@ -26,6 +26,7 @@ func Releases() []Release {
 		{"0.2.0", "aad0d14c61b4a4369c239d75e2d2fe49b4003279"},
 		{"0.3.0", "2dc9edbbd596a4c066df3d1375b53425d577cf0b"},
 		{"0.4.0", "2aa3036f1cabeae75633bf631051f43b9cd945c3"},
+		{"0.5.0", "5a213dc8e4d0caa9139a30773b6943a404e51a93"},
 	}
 }
 

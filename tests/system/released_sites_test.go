@@ -87,7 +87,12 @@ func TestReleasedMachines(t *testing.T) {
 	checkHash(t, s.dir+"/standby/app-vda.raw", "be929ad15c7755fe")
 	checkHash(t, s.dir+"/standby/mail-vda.raw", "67c6800fb8738c33")
 
-	// The released packs and reference files suffice without their index and the standby disks.
+	s.checkRebuiltIndex(gateway, node, points)
+}
+
+// checkRebuiltIndex stops the daemons, and checks that the released packs suffice without their index and the standby disks.
+func (s *releasedSites) checkRebuiltIndex(gateway, node *harness.Daemon, points map[string]string) {
+	t, ctx := s.t, s.ctx
 	if err := errors.Join(gateway.Stop(), node.Stop(), os.RemoveAll(node.Data)); err != nil {
 		t.Fatal(err)
 	}

@@ -26,12 +26,21 @@ const (
 type Fixture[M any] struct {
 	Name  string
 	Since string // the first release that has it
+	Until string // the last one; empty if every later release has it
+}
+
+func (f Fixture[M]) releases() []harness.Release {
+	all := Since(f.Since)
+	if f.Until == "" {
+		return all
+	}
+	return all[:len(all)-len(Since(f.Until))+1]
 }
 
 // Record creates the archive of the release that the flag -write-released names, and does nothing without that flag. Within write,
 // harness.Build returns the released binary. write must end all processes that could still change the files.
 func (f Fixture[M]) Record(t *testing.T, write func(*testing.T) M) {
-	for _, release := range Since(f.Since) {
+	for _, release := range f.releases() {
 		if release.Version != *writeReleased {
 			continue
 		}
@@ -57,7 +66,7 @@ func (f Fixture[M]) Open(t *testing.T, check func(*testing.T, M)) {
 	testenv.Need(t, "tar", "zstd")
 	binary, err := harness.Build(t.Context())
 	must(t, err)
-	for _, release := range Since(f.Since) {
+	for _, release := range f.releases() {
 		t.Run(release.Version, func(t *testing.T) {
 			if !Isolate(t, binary, root) {
 				return
