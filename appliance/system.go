@@ -36,6 +36,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/ops/restoremachine"
 	"github.com/weirstor/weir/appliance/internal/ops/retire"
 	"github.com/weirstor/weir/appliance/internal/ops/revert"
+	"github.com/weirstor/weir/appliance/internal/ops/serving"
 	"github.com/weirstor/weir/appliance/internal/pairing"
 	"github.com/weirstor/weir/appliance/internal/points"
 	"github.com/weirstor/weir/appliance/internal/protection"
@@ -299,6 +300,7 @@ func (s *System) open(l restartState) error {
 	}
 	s.machines.Start()
 	s.retirements.Start()
+	s.failovers.Attachable = s.frontends.AttachableAt
 	s.failovers.Watch()
 	s.plans.Start()
 	s.proc.Closers.Every("copy of the cluster's settings", cluster.PollInterval, s.clusterSettings.Sync)
@@ -315,6 +317,8 @@ func (s *System) open(l restartState) error {
 	s.proc.SetPhase(api.HealthOK)
 	s.proc.Closers.Run("cutovers of planned moves", s.planMover.Serve)
 	s.failbacks.Start()
+	orders := &serving.Agent{Proc: s.proc, Cluster: s.cluster, Groups: s.groups, Gateway: s.gateway, Frontends: s.frontends}
+	orders.Start()
 	s.proc.Closers.Add("run files", func() error {
 		s.proc.SetPhase(api.HealthStopping)
 		run.Withdraw()

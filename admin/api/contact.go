@@ -18,6 +18,8 @@ type GatewayContact struct {
 	LagSeconds      *float64 `json:"lag_seconds,omitempty" doc:"the group's lag at that call; absent: the gateway did not report it"`
 	PointAgeSeconds float64  `json:"point_age_seconds,omitempty" doc:"age of the group's newest point"`
 	Retired         bool     `json:"retired,omitempty" doc:"the gateway no longer has the group, whose recovery points remain"`
+
+	Home string `json:"home,omitempty" doc:"GATEWAY/GROUP at the group's home, while this gateway serves its volumes at the standby site"`
 }
 
 // The values of GatewayContact.State.
@@ -140,6 +142,13 @@ func (m MissedGateway) Action(plans []PlanSummary) string {
 	if len(commands) > 0 {
 		steps = append(steps, Step("if its site is lost, fail over its recovery plans, which starts their machines", commands...))
 		text = "or see what each group would lose, then fail over without starting machines"
+	}
+	if slices.ContainsFunc(m, func(g Group) bool {
+		plan, _ := PlanOf(plans, g.ID)
+		return g.Attached() && g.Home() == "" && plan == ""
+	}) {
+		steps = append(steps, Step("if its site is lost, serve its attached volumes at the standby site", ServeCommand(m[0].Gateway.Name)))
+		text = "or see what each group would lose, then fail over to plain disks"
 	}
 	quoted := shell.Word(m[0].Gateway.Name)
 	return Steps(append(steps, Step(text, "weir failover "+quoted+" --dry-run", "weir failover "+quoted),

@@ -42,10 +42,18 @@ func (e Elsewhere) Action() string {
 	if e.Machine != "" && e.Holder == "" {
 		return Step("to protect the machine again, run this at the gateway of the host where it runs", e.Command())
 	}
+	if e.Holder != "" && e.Machine == "" {
+		return Step("to bring the volumes home, run this on a provider node", Served{Home: e.From}.FailbackCommand())
+	}
 	if e.Holder != "" {
 		return Step("to bring the machines back, run this with the address of "+e.Holder, "weir migrate failback"+group+" --from ADDRESS")
 	}
-	return Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()), ProtectorAdvice,
+	protect := Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()), ProtectorAdvice)
+	if e.FailedOver {
+		protect = Steps(Step("to serve the volumes at the standby site, protected again, run this on the node that has the disks", ServeCommand(e.From)),
+			Step("for a machine that keeps running on those disks, run this on a gateway instead, and then protect it with --reuse", ProtectCommand(e.From, Migration{})))
+	}
+	return Steps(protect,
 		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
 }
 

@@ -31,6 +31,8 @@ type Failover struct {
 	Kind    string        `json:"machine_kind,omitempty" enum:"vm,server,other" doc:"absent: hosts attach the volumes"`
 	Live    *MachinePlace `json:"live,omitempty" doc:"where the cluster has recorded the machine since its failover or cutover"`
 
+	Served *Served `json:"served,omitempty" doc:"the gateway that serves the volumes at the standby site"`
+
 	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage"`
 	Suspect    bool   `json:"suspect,omitempty" doc:"a later comparison found that the point may differ from the protected machine"`
 
@@ -106,6 +108,9 @@ type FailoverGroupsRequest struct {
 	Points  map[string]string `query:"point" doc:"UUID=POINT: the point of one group, which takes precedence over at and time; may be repeated"`
 	Instant bool              `query:"instant" doc:"serve volumes that have no usable standby disk from a clone; an earlier point is always served so"`
 	Dir     string            `query:"dir" doc:"directory on this node for the files that a clone fills, unless disk names them"`
+
+	Serve   bool   `query:"serve" doc:"have a gateway of the standby site serve and protect the volumes; GATEWAY then stands only for groups of attached volumes"`
+	Gateway string `query:"gateway" doc:"with serve: that gateway; absent: one in the site of this node"`
 }
 
 // Blocking returns the volumes for which a failover needs a disk, or permission to continue without one.

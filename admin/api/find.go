@@ -7,9 +7,9 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Called reports whether name is the group's name, its UUID, GATEWAY/NAME, or the name of its machine.
+// Called reports whether name is the group's name, its UUID, GATEWAY/NAME here or at its home, or the name of its machine.
 func (g Group) Called(name string) bool {
-	return name == g.Name || name == g.ID || name == g.FullName() || name != "" && name == g.Machine
+	return name == g.Name || name == g.ID || name == g.FullName() || (name != "" && (name == g.Machine || name == g.Home()))
 }
 
 // Matching returns the groups that a name may stand for. The name of a VM counts only if no group is called so, and a retired machine

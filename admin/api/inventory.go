@@ -69,17 +69,18 @@ type MachineStatus struct {
 
 // MachinePlace is the place of one copy of a machine. It has either a gateway or a node, unless it is not known.
 type MachinePlace struct {
-	Gateway string             `json:"gateway,omitempty"`
-	Node    string             `json:"node,omitempty"`
-	Host    string             `json:"host,omitempty" doc:"the host's name, or a name in the node's setting hypervisors"`
-	Domain  string             `json:"domain,omitempty" doc:"its name in libvirt"`
-	Libvirt string             `json:"libvirt,omitempty"`
-	Clone   string             `json:"clone,omitempty"`
-	Disks   []MachinePlaceDisk `json:"disks,omitempty"`
-	Point   Point              `json:"point,omitzero" doc:"the recovery point from which it started there"`
-	Planned bool               `json:"planned,omitempty" doc:"a planned move has brought it there, and not a failover"`
-	Since   time.Time          `json:"since,omitzero"`
-	Power   string             `json:"power,omitempty" enum:"running,paused" doc:"absent: off, or not known"`
+	Gateway  string             `json:"gateway,omitempty"`
+	Node     string             `json:"node,omitempty"`
+	Host     string             `json:"host,omitempty" doc:"the host's name, or a name in the node's setting hypervisors"`
+	Domain   string             `json:"domain,omitempty" doc:"its name in libvirt"`
+	Libvirt  string             `json:"libvirt,omitempty"`
+	Clone    string             `json:"clone,omitempty"`
+	Disks    []MachinePlaceDisk `json:"disks,omitempty"`
+	Point    Point              `json:"point,omitzero" doc:"the recovery point from which it started there"`
+	ServedBy string             `json:"served_by,omitempty" doc:"the gateway of the standby site that serves its attached volumes, or has been chosen to"`
+	Planned  bool               `json:"planned,omitempty" doc:"a planned move has brought it there, and not a failover"`
+	Since    time.Time          `json:"since,omitzero"`
+	Power    string             `json:"power,omitempty" enum:"running,paused" doc:"absent: off, or not known"`
 }
 
 // MachinePlaceDisk is a disk of a copy of a machine.
@@ -107,6 +108,8 @@ func (p MachinePlace) Text() string {
 		paths = append(paths, d.Path)
 	}
 	switch {
+	case p.ServedBy != "":
+		return "gateway " + p.ServedBy
 	case p.Domain != "":
 		return p.Where() + " (domain " + p.Domain + ")"
 	case p.Clone != "":

@@ -26,6 +26,8 @@ type ReviewMachine struct {
 	Action  string `json:"action" enum:"start,define,keep,skip,blocked" doc:"define: it is failed over, but stays off; keep: it has already been failed over"`
 	Reason  string `json:"reason,omitempty" doc:"for the action, as a sentence"`
 
+	Serve bool `json:"serve,omitempty" doc:"to start it means that a gateway serves its volumes"`
+
 	Point    Point           `json:"point,omitzero" doc:"the recovery point that it would start from"`
 	Loss     Loss            `json:"loss" doc:"the writes that the newest point lacks"`
 	Networks []ReviewNetwork `json:"networks,omitempty" doc:"one for each network interface"`

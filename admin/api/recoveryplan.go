@@ -49,6 +49,7 @@ type PlanMachine struct {
 	WaitSeconds   float64     `json:"wait_seconds,omitempty" doc:"an additional delay before the step ends"`
 	Optional      bool        `json:"optional,omitempty" doc:"its failure does not fail the run"`
 
+	Serve bool   `json:"serve,omitempty" doc:"a gateway of the standby site serves its volumes to hosts, and nothing is booted"`
 	Start string `json:"start,omitempty" enum:"always,never" doc:"absent: it is started unless it was off before the incident"`
 	Other bool   `json:"other,omitempty" doc:"the plan does not name it, but has it as one of all other machines"`
 }
@@ -125,6 +126,7 @@ type PlanGroup struct {
 	Drilled   time.Time `json:"drilled,omitzero" doc:"when that drill started"`
 	Passed    Point     `json:"passed,omitzero" doc:"its recovery point in the plan's last passed drill"`
 
+	Serve        bool   `json:"serve,omitempty" doc:"the plan serves its volumes instead of booting them"`
 	Unchecked    bool   `json:"unchecked,omitempty" doc:"it has joined the plan since the latest check of its readiness"`
 	LastFailover string `json:"last_failover,omitempty" enum:"passed,started,defined,failed,skipped" doc:"its result in the plan's newest failover"`
 }

@@ -121,6 +121,7 @@ type RunMachine struct {
 	Point   Point     `json:"point" doc:"the recovery point that the machine starts from"`
 	Domain  string    `json:"domain,omitempty" doc:"the machine's name at the hypervisor"`
 	Disks   []RunDisk `json:"disks,omitempty" doc:"the standby disks of a move"`
+	Served  *Served   `json:"served,omitempty" doc:"how hosts attach the volumes of a group that the run has served"`
 
 	Off         bool   `json:"off,omitempty" doc:"it is defined, but not started"`
 	PowerReason string `json:"power_reason,omitempty" doc:"why it is started or left off"`

@@ -21,7 +21,7 @@ type failoverForm struct {
 	Change          string       // the address of the selection
 
 	HasMachines bool // there are protected machines or plans
-	HasVolumes  bool // there are attached volumes that no plan starts
+	HasVolumes  bool // there are attached volumes that no plan starts, or that this site serves
 }
 
 // failoverReview is a review, sorted by what happens to the machines.
@@ -30,6 +30,7 @@ type failoverReview struct {
 	Rows                  []api.ReviewMachine
 	IDs                   []string // the groups that the confirmation fails over
 	Started, Off, Blocked []string
+	Served                []string
 	Kept, Skipped         []string
 	Unplanned             []string // wanted machines that are not in this plan
 }
@@ -44,6 +45,9 @@ func openFailover(ctx context.Context, v *visit) error {
 	list, _ := v.site.opt.Source.MachineList() // runForm reports the error
 	form.HasMachines = len(v.status.Plans) > 0 || slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.Kind != "" })
 	form.HasVolumes = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool {
+		if g.Home() != "" {
+			return true
+		}
 		plan, _ := api.PlanOf(v.status.Plans, g.ID)
 		return plan == "" && len(g.Volumes) > 0 && !slices.ContainsFunc(list.Items, func(m api.MachineStatus) bool { return m.GroupID == g.ID && m.Kind != "" })
 	})
@@ -111,7 +115,12 @@ func (r *failoverReview) add(m api.ReviewMachine) {
 		r.Skipped = append(r.Skipped, m.Name)
 		return
 	case api.ReviewStart:
-		r.Started, r.IDs = append(r.Started, m.Name), append(r.IDs, m.GroupID)
+		r.IDs = append(r.IDs, m.GroupID)
+		if m.Serve {
+			r.Served = append(r.Served, m.Name)
+		} else {
+			r.Started = append(r.Started, m.Name)
+		}
 	case api.ReviewDefine:
 		r.Off, r.IDs = append(r.Off, m.Name), append(r.IDs, m.GroupID)
 	default:

@@ -16,6 +16,8 @@ type gatewayFailover struct {
 	ID            string // for the page's elements
 	Groups        []failoverView
 	Open          []failoverView // those that can still be failed over
+	ToServe       []failoverView // the groups of attached volumes that no gateway of this site serves yet
+	ServeForced   bool           // one of those needs force
 	NeedsForce    bool
 	Admin         bool
 }
@@ -30,6 +32,9 @@ type failoverView struct{ api.Failover }
 
 // Protect returns the command that protects the machines after the failover.
 func (f failoverView) Protect() string { return api.ProtectCommand(f.Name, f.Destination()) }
+
+// HostAdvice precedes the steps for the hosts of a served group.
+func (failoverView) HostAdvice() string { return api.ServedHostAdvice }
 
 // WithNewDisks returns the command that writes the missing disks and fails over.
 func (f failoverView) WithNewDisks() string {
@@ -68,7 +73,14 @@ func byGateway(list []api.Failover) (out []gatewayFailover) {
 		if f.Contact != api.GatewayMoved { // a group that has left says nothing about the gateway
 			g.Contact = f.Contact
 		}
-		if f.State == api.FailoverStandby && !f.Retired || f.State == api.FailoverFenced {
+		if f.Served != nil && f.NeedsForce() { // its gateway at this site is working
+			continue
+		}
+		if f.Kind == "" && f.Served == nil && f.State != api.FailoverMoved && !f.Retired {
+			g.ToServe = append(g.ToServe, failoverView{f})
+			g.ServeForced = g.ServeForced || f.NeedsForce()
+		}
+		if (f.State == api.FailoverStandby && !f.Retired) || f.State == api.FailoverFenced {
 			g.Open, g.NeedsForce = append(g.Open, failoverView{f}), g.NeedsForce || f.NeedsForce()
 		}
 	}

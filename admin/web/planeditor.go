@@ -26,6 +26,7 @@ type planRow struct {
 	api.PlanMachine
 	Name, Host string
 	Excluded   bool
+	Protected  bool // it is the copy of a machine, and cannot be served
 	FitsOthers bool // the entry for all other machines would include it
 }
 
@@ -85,6 +86,7 @@ func (e *planEditor) addRows(list api.MachineList, groups []api.PlanGroup, unpla
 		row.Name = row.Group
 		if i := slices.IndexFunc(list.Items, func(m api.MachineStatus) bool { return selects(api.Selection{Machines: id}, m) }); i >= 0 {
 			id, row.Name, row.Host = list.Items[i].GroupID, list.Items[i].Title(), list.Items[i].Home.Gateway
+			row.Protected = list.Items[i].Kind != ""
 			others := e.Plan.Others
 			row.FitsOthers = list.Items[i].Kind != "" && (others == nil || len(others.Hosts) == 0 || slices.Contains(others.Hosts, row.Host))
 		}

@@ -52,7 +52,7 @@ func (p *planner) configureAdmin(s *settings) error {
 	}
 	name := strings.ToLower(p.Console)
 	if p.Console == AutoHost {
-		name = ownAddress()
+		name = config.OwnAddress()
 	}
 	if name == "" {
 		return api.Advise(fmt.Errorf("%w: this computer has no obvious address", api.ErrInvalid), "give the one at which browsers reach it, as --console=HOST")

@@ -78,17 +78,6 @@ func checkAddress(address string) error {
 	return nil
 }
 
-// ownAddress returns the source address of the default route, or "".
-func ownAddress() string {
-	for _, unassigned := range []string{"203.0.113.1:9", "[2001:db8::1]:9"} { // RFC 5737, RFC 3849
-		if conn, err := net.Dial("udp", unassigned); err == nil { // only looks up the route, and sends nothing
-			defer conn.Close()
-			return conn.LocalAddr().(*net.UDPAddr).IP.String()
-		}
-	}
-	return ""
-}
-
 func ownerOf(path string) (service.Account, os.FileMode, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -81,7 +81,7 @@ func Source(ctx context.Context, o Options, token string) ([]Change, error) {
 	}
 	p.linkSource(sourceHost)
 	p.libvirtAccess()
-	if err := p.configureGateway(); err != nil {
+	if err := p.configureGateway(sourceHost); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(p.allowSockets(), p.start(ctx, p.gateway)); err != nil {
@@ -141,7 +141,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	if !gateway.exists {
 		gateway.set("providers", list(local))
 	}
-	if err := p.configureGateway(); err != nil {
+	if err := p.configureGateway(standbyHost); err != nil {
 		return nil, err
 	}
 	if node.identity == nil {
@@ -207,12 +207,9 @@ func atNode(ctx context.Context, call func(context.Context, *client.Client) erro
 	}
 }
 
-func (p *planner) configureGateway() error {
+func (p *planner) configureGateway(role hostRole) error {
 	g := p.gateway
-	if !g.exists { // an existing gateway may have hosts at the default addresses
-		g.set("nbd", scalar(config.Off))
-		g.set("iscsi", scalar(config.Off))
-	}
+	p.configureFrontends(role)
 	if err := p.configureAdmin(g); err != nil {
 		return err
 	}
@@ -252,7 +249,7 @@ func (p *planner) configureNode() error {
 		if members, _ := certs.Members(n.certs()); len(members) == 0 { // otherwise it has joined a cluster
 			n.set("bootstrap", boolean(true))
 		}
-		if address = cmp.Or(address, ownAddress()); address == "" {
+		if address = cmp.Or(address, config.OwnAddress()); address == "" {
 			return api.Advise(fmt.Errorf("%w: this computer has no obvious address", api.ErrInvalid), "give the one at which the source hosts reach it with --address")
 		}
 	}

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +24,7 @@ func TestExistingGatewayKeepsItsSettings(t *testing.T) {
 	for _, text := range []string{"", "# empty\n", "{}", "# mine\nrpo: 5m # agreed\n", "\uFEFFrpo: 5m\r\nscratch:\r\n"} {
 		p := &planner{node: &settings{}, otherGateway: &settings{}, gateway: existing(t, service.Gateway, text)}
 		rpo := p.gateway.RPO
-		if err := p.configureGateway(); err != nil {
+		if err := p.configureGateway(sourceHost); err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
 		written, _ := p.gateway.encode()
@@ -31,7 +32,7 @@ func TestExistingGatewayKeepsItsSettings(t *testing.T) {
 		if g.NBD != config.Default().NBD || g.RPO != rpo || g.Scratch != DefaultScratch || strings.Contains(text, "mine") && !strings.HasPrefix(string(written), text) {
 			t.Errorf("%q has become %q", text, written)
 		}
-		if err := (&planner{node: &settings{}, otherGateway: &settings{}, gateway: g}).configureGateway(); err != nil || len(g.changed) > 0 {
+		if err := (&planner{node: &settings{}, otherGateway: &settings{}, gateway: g}).configureGateway(sourceHost); err != nil || len(g.changed) > 0 {
 			t.Errorf("%q: a repetition changes %q: %v", text, g.changed, err)
 		}
 	}
@@ -72,5 +73,25 @@ func TestAppArmorRulesAreAppendedOnce(t *testing.T) {
 		if after := withRules(before, []string{"/absent/*.sock"}); after != want {
 			t.Errorf("%q has become %q", before, after)
 		}
+	}
+}
+
+func TestStandbyGatewayGetsAFreeISCSIPort(t *testing.T) {
+	if l, err := net.Listen("tcp", "127.0.0.1:3260"); err == nil { // otherwise it is taken already
+		defer l.Close()
+	}
+	configure := func(role hostRole, text string) *settings {
+		p := &planner{node: &settings{}, otherGateway: existing(t, service.SecondGateway, "iscsi: :3261"), gateway: existing(t, service.Gateway, text)}
+		if err := p.configureGateway(role); err != nil {
+			t.Fatal(err)
+		}
+		return p.gateway
+	}
+	const closed = "nbd: off\niscsi: off"
+	if g := configure(standbyHost, closed); g.NBD != config.Off || !strings.HasPrefix(g.ISCSI, ":326") || g.ISCSI <= ":3261" {
+		t.Errorf("a standby gateway has nbd %s and iscsi %s", g.NBD, g.ISCSI)
+	}
+	if configure(sourceHost, closed).ISCSI != config.Off || configure(standbyHost, "iscsi: off").ISCSI != config.Off {
+		t.Error("iSCSI is opened at a source host, or at a gateway that serves NBD")
 	}
 }

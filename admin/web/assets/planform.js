@@ -4,7 +4,7 @@
 (() => {
   function edited(form) {
     const plan = JSON.parse(form.dataset.plan), before = plan.machines ?? [];
-    const { hypervisor, within_seconds } = plan.others ?? before[0] ?? {};
+    const { hypervisor, within_seconds } = plan.others ?? before.find((m) => !m.serve) ?? {};
     const othersStep = Number(form.querySelector("#others-step").value);
     plan.others = othersStep ? { hypervisor, within_seconds, ...plan.others, step: othersStep } : undefined;
     plan.machines = [];
@@ -26,14 +26,20 @@
     if (step === "exclude") return plan.exclude.push(machine.group);
     const unchanged = start === (machine.start ?? "") && agent.checked === agent.defaultChecked;
     if (step === "" && (!plan.others || !row.querySelector("[data-member]") || unchanged)) return;
+    if (start === "serve") return plan.machines.push({ ...machine, step: Number(step), serve: true });
     const checks = (machine.checks ?? []).filter((c) => c.kind !== "agent" || agent.checked);
     if (agent.checked && !agent.defaultChecked) checks.unshift({ kind: "agent" });
-    plan.machines.push({ ...machine, step: Number(step) || plan.others.step, start: start || undefined, checks, other: undefined });
+    plan.machines.push({ ...machine, step: Number(step) || plan.others.step, start: start || undefined, checks, other: undefined, serve: undefined });
   }
 
   document.addEventListener("submit", ({ target: form }) => {
     if (form.dataset.plan) form.elements.plan.value = JSON.stringify(edited(form));
   }, true);
+
+  // Served volumes have no guest agent.
+  document.addEventListener("change", ({ target: field }) => {
+    if (field.matches("[data-machine] .start")) field.closest("tr").querySelector(".agent").disabled = field.value === "serve";
+  });
 
   // Without the entry for all other machines, a machine that has no step is not in the plan.
   document.addEventListener("change", ({ target: field }) => {

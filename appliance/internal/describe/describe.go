@@ -15,7 +15,6 @@ import (
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore"
-	"github.com/weirstor/weir/raftstore/contact"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -135,7 +134,7 @@ func FailedOver(g *rpc.GroupStatus) bool {
 // DescribeRelocation returns what a provider knows about a group that was cut over or failed over. It returns nil while a gateway holds the
 // group.
 func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
-	if !FailedOver(g) && g.GetContact().GetState() != string(contact.Moved) {
+	if !HasLeft(g) {
 		return nil
 	}
 	return Relocation(g)
@@ -144,6 +143,9 @@ func DescribeRelocation(g *rpc.GroupStatus) *api.Elsewhere {
 // Relocation is like DescribeRelocation for a group that is known to have left its home.
 func Relocation(g *rpc.GroupStatus) *api.Elsewhere {
 	e := &api.Elsewhere{From: GroupName(g), FailedOver: FailedOver(g) || Adopted(g)}
+	if Served(g) {
+		e.From = HomeName(g)
+	}
 	if m := g.GetMachine(); m.GetKind() != "" {
 		e.Machine, e.VM = m.GetName(), m.GetKind() == api.SourceVM && e.FailedOver
 	}
@@ -272,6 +274,9 @@ func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 	unheard := time.Duration(m.GetAgeMs()) * time.Millisecond
 	c := &api.GatewayContact{Name: g.GetGatewayName(), State: m.GetState(), UnheardSeconds: unheard.Seconds(), Retired: m.GetPolicy().GetRetired()}
 	out.Gateway = c
+	if Served(g) {
+		c.Home = HomeName(g)
+	}
 	if m.AgeMs != nil {
 		c.Heard = now.Add(-unheard)
 	}

@@ -91,12 +91,15 @@ func AwayAfterFailover(m *rpc.MachineRecord) bool {
 }
 
 // HasLeft reports whether a group was cut over or failed over, and no gateway has taken it since.
-func HasLeft(g *rpc.GroupStatus) bool { return DescribeRelocation(g) != nil }
+func HasLeft(g *rpc.GroupStatus) bool {
+	return FailedOver(g) || g.GetContact().GetState() == api.GatewayMoved
+}
 
-// Adopted reports whether a gateway has taken the group of a machine that still lives on the disks of its failover.
+// Adopted reports whether a gateway has taken the group of a machine that still lives on the disks of its failover, or serves the
+// volumes of a group after its failover.
 func Adopted(g *rpc.GroupStatus) bool {
 	m := g.GetMachine()
-	return !FailedOver(g) && m.GetKind() != "" && AwayAfterFailover(m)
+	return !FailedOver(g) && (m.GetKind() != "" || Served(g)) && AwayAfterFailover(m)
 }
 
 // FailoverTerm returns the term at which the group was fenced by the failover that is still in force, or 0. Unlike the group's own
@@ -115,7 +118,7 @@ func FailoverTerm(g *rpc.GroupStatus) uint64 {
 func Place(p *rpc.MachinePlace) api.MachinePlace {
 	at := p.GetPoint()
 	out := api.MachinePlace{Node: p.GetNode(), Host: p.GetHypervisor(), Domain: p.GetDomain(), Libvirt: p.GetLibvirt(), Clone: p.GetClone(),
-		Disks: placeDisks(p.GetDisks()), Since: Time(p.GetSince()), Planned: p.GetCutover(),
+		Disks: placeDisks(p.GetDisks()), Since: Time(p.GetSince()), Planned: p.GetCutover(), ServedBy: p.GetGateway(),
 		Point: api.Point{Timeline: at.GetTimeline(), End: at.GetEnd(), Digest: at.GetDigest(), Time: Time(at.GetTime())}}
 	if p.GetRunning() {
 		out.Power = rpc.SightingRunning

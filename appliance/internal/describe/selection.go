@@ -42,7 +42,7 @@ func Select(groups []*rpc.GroupStatus, in api.Selection, scope string) (map[stri
 	for _, name := range in.MachineNames() {
 		named := FindMachine(groups, name)
 		if !add(func(g *rpc.GroupStatus) bool {
-			return g == named || slices.Contains([]string{UUID(g.GetGroup()), GroupName(g), HomeGateway(g) + "/" + g.GetName()}, name)
+			return g == named || slices.Contains([]string{UUID(g.GetGroup()), GroupName(g), HomeName(g)}, name)
 		}) {
 			return nil, missing("machine", name)
 		}

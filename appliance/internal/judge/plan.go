@@ -31,5 +31,8 @@ func (j *judgement) failoverCommand() string {
 	if i := slices.IndexFunc(j.Plans, func(p api.PlanSummary) bool { return p.Name == j.out.Plan }); i >= 0 {
 		return j.Plans[i].FailoverCommand(describe.HomeGateway(j.Cluster))
 	}
+	if j.out.Kind == "" {
+		return api.ServeCommand(j.name)
+	}
 	return j.recoveryCommand("failover")
 }

@@ -52,6 +52,9 @@ func (v SiteVerdict) Describe(stage api.SiteStage, members []Member) api.Situati
 	case api.SiteHostBack:
 		w.Text = sentence(w.hosts("is", "are") + " online, and " + w.machines("is", "are") + " still at the standby site")
 		w.Advice = w.standbyAdvice() + "The copies at home are outdated, so do not start or resume them. A failback copies the changes home before it restarts the machines."
+		if w.onlyVolumes() {
+			w.Advice = w.standbyAdvice() + "The volumes at home are outdated and read-only, so detach their hosts. A failback copies the changes home."
+		}
 		w.failBack(api.StepFailBack, "Fail back")
 	case api.SiteFailingBack, api.SiteFailbackStalled:
 		w.failingBack(v.failbackOf(members[0].GroupID))
@@ -77,6 +80,10 @@ func (w *wording) hostLost() {
 	w.Advice = "Check the power and the network, including the link of the standby site. If the machines are down and will not return soon, fail over."
 	if !oldest.IsZero() {
 		w.Advice += " Data written after " + api.TimeText(oldest) + " may then be lost."
+	}
+	if w.Plan == "" && w.onlyVolumes() {
+		w.step(api.StepFailOver, "Fail over", "/failover", slices.Concat([]string{"failover"}, w.Hosts, []string{"--serve"})...)
+		return
 	}
 	if w.Plan == "" {
 		w.Advice += " Only a recovery plan starts machines, so create one first."
@@ -117,7 +124,7 @@ func (w *wording) failOver(label string) {
 func (w *wording) failBack(step api.SiteStep, label string) {
 	first := w.members[0]
 	switch {
-	case !slices.ContainsFunc(w.members, func(m Member) bool { return m.Kind == api.SourceVM }): // weir failback returns only VMs
+	case !slices.ContainsFunc(w.members, func(m Member) bool { return m.Kind == api.SourceVM || m.Live.ServedBy != "" }):
 		w.step(step, "Show how to return", "/machines/"+url.PathEscape(first.Name), "machine", "show", first.Name)
 		return
 	case w.site.status.Role != api.RoleProvider: // a gateway does not know the plan
@@ -261,10 +268,22 @@ func (w *wording) atNode(name string) {
 
 // machines names or counts the machines, followed by the matching verb.
 func (w *wording) machines(singular, plural string) string {
-	if len(w.Machines) == 1 {
-		return "machine " + w.members[0].Title() + " " + singular
+	noun := "machine"
+	if w.onlyVolumes() {
+		noun = "group"
 	}
-	return fmt.Sprintf("%d machines %s", len(w.Machines), plural)
+	if len(w.Machines) == 1 {
+		return noun + " " + w.members[0].Title() + " " + singular
+	}
+	return fmt.Sprintf("%d %ss %s", len(w.Machines), noun, plural)
+}
+
+// onlyVolumes reports whether all members are groups of attached volumes that no plan boots.
+func (w *wording) onlyVolumes() bool {
+	return !slices.ContainsFunc(w.members, func(m Member) bool {
+		plan, entry := api.PlanOf(w.site.status.Plans, m.GroupID)
+		return m.Kind != "" || (plan != "" && !entry.Serve)
+	})
 }
 
 // hosts is like machines.

@@ -89,6 +89,9 @@ func newJudgement(f Facts) *judgement {
 	if describe.HasProtector(f.Cluster) {
 		out.Protector = m.GetProtector()
 	}
+	if describe.Served(f.Cluster) {
+		out.Protector = f.Cluster.GetGatewayName()
+	}
 	if g.Protection != nil {
 		out.Compared = g.Protection.Compared
 	}
@@ -98,6 +101,9 @@ func newJudgement(f Facts) *judgement {
 	// A gateway knows the time of its newest point only if it has committed one since its start.
 	out.Recovery = api.Recovery{Time: cmp.Or(g.Committed.Time, head), Loss: describe.Loss(g), LagLimitSeconds: f.LagLimit.Seconds(),
 		StandbyRequired: f.Standby == api.StandbyRequired || f.Standby != api.StandbyNone && f.GatewayDisks}
+	if describe.Served(f.Cluster) && len(m.GetLive().GetDisks()) > 0 { // its standby disks are its volumes until the failback
+		out.Recovery.StandbyRequired = false
+	}
 	j := &judgement{Facts: f, record: m, name: g.FullName(), out: Verdict{MachineStatus: out}}
 	if describe.Unreadable(f.Cluster) > 0 {
 		j.out.Recovery.Time, j.out.Recovery.Loss = describe.Time(f.Cluster.GetStuck().GetTime()), api.Loss{}
@@ -149,10 +155,10 @@ func (j *judgement) adviseReturn() {
 			out.Reason = "it is protected at the standby site"
 		}
 		j.setNext(firstCommand(out.Recovery.Action), "a gateway that can reach its disks")
-		if out.Kind == api.SourceVM {
+		if out.Kind == api.SourceVM || describe.Served(j.Cluster) {
 			j.setNext(j.recoveryCommand("failback"), out.Live.Where())
-		} else if out.Kind == "" { // it may be a protected machine whose gateway was lost before the upgrade
-			out.Reason += "; " + api.ProtectorAdvice
+		} else if out.Kind == "" {
+			j.setNext(out.Next, out.Live.Where())
 		}
 	}
 }
@@ -161,6 +167,9 @@ func (j *judgement) adviseReturn() {
 func (j *judgement) recoveryCommand(verb string) string {
 	if j.out.Plan != "" {
 		return shell.Join("weir", verb, "--plan", j.out.Plan)
+	}
+	if j.out.Kind == "" {
+		return shell.Join("weir", verb, describe.HomeName(j.Cluster))
 	}
 	return shell.Join("weir", verb, j.out.Name)
 }

@@ -79,7 +79,7 @@ func currentMachines(all []judge.Facts) []judge.Facts {
 	byName := map[string]judge.Facts{}
 	for _, f := range all {
 		g, m := f.Cluster, f.Cluster.GetMachine()
-		isMachine := m.GetKind() != "" || m != nil && describe.FailedOver(g) || len(describe.OtherCopies(m)) > 0
+		isMachine := m.GetKind() != "" || (m != nil && describe.FailedOver(g)) || describe.Served(g) || len(describe.OtherCopies(m)) > 0
 		visible := len(g.GetVolumes()) > 0 || g.GetHeadTime() == 0 && g.GetKept() != nil && describe.HasProtector(g)
 		if describe.Retired(g) && g.GetKept() != nil { // a new machine may have its name
 			byName[f.Group.ID] = f

@@ -62,8 +62,9 @@ type Prepared struct {
 
 // Engine executes runs. Different runs may execute concurrently.
 type Engine struct {
-	Store Store
-	Site  Site
+	Store   Store
+	Site    Site
+	Volumes Volumes
 	// Hypervisors are libvirt URIs, by the names that plans use.
 	Hypervisors map[string]string
 }
@@ -146,6 +147,9 @@ func failsRun(m api.RunMachine) bool { return m.Result == api.ResultFailed && !m
 func (x *execution) conclude(ctx context.Context) error {
 	ended := time.Now()
 	x.eachMachine(func(m *machine, record api.RunMachine) error {
+		if record.Serve {
+			return nil
+		}
 		if record.Result == api.ResultPassed || record.Result == api.ResultStarted {
 			m.takeScreenshot(ctx)
 		}

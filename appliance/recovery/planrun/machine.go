@@ -83,6 +83,10 @@ func (m *machine) run(ctx context.Context, step *barrier) error {
 	if phase == api.MachineDone || phase == api.MachineRemoved {
 		return nil
 	}
+	if m.plan.Serve {
+		arrive()
+		return m.runVolumes(ctx)
+	}
 	var err error
 	if phase == api.MachineStarting || phase == api.MachineChecking {
 		err = m.discardUnbooted(ctx)

@@ -24,7 +24,9 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 	var groups, hypervisors []string
 	for _, m := range plan.Machines {
 		groups = append(groups, m.Group)
-		hypervisors = appendNew(hypervisors, m.Hypervisor)
+		if !m.Serve {
+			hypervisors = appendNew(hypervisors, m.Hypervisor)
+		}
 	}
 	names := domainNames(groups)
 	for _, name := range hypervisors {

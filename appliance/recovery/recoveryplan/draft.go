@@ -30,6 +30,25 @@ func Draft(name, hypervisor string, nics []api.MachineNIC, groups []string, othe
 	return p
 }
 
+// ServeFirst adds a first step to a draft, which serves the groups. Its machines may need their volumes.
+func ServeFirst(p *api.RecoveryPlan, groups []string) {
+	if len(groups) == 0 {
+		return
+	}
+	var entries []api.PlanMachine
+	for _, group := range groups {
+		entries = append(entries, api.PlanMachine{Group: group, Step: 1, Serve: true, WithinSeconds: defaultWithin.Seconds()})
+	}
+	for _, m := range p.Machines {
+		m.Step++
+		entries = append(entries, m)
+	}
+	p.Machines = entries
+	if p.Others != nil {
+		p.Others.Step++
+	}
+}
+
 var networkLine = regexp.MustCompile(`(?m)^  (?:# )?(".*"): \S+$`)
 
 // Complete gives every machine in the file of a draft the same checks and, unless bridge is empty, maps every network to that bridge.

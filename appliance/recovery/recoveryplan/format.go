@@ -24,8 +24,8 @@ func Format(p api.RecoveryPlan) string {
 	slices.SortStableFunc(entries, func(a, b api.PlanMachine) int { return cmp.Compare(a.Step, b.Step) })
 	line("name: %s", word(p.Name))
 	on := ""
-	if len(entries) > 0 && entries[0].Hypervisor != "" {
-		on = entries[0].Hypervisor
+	if i := slices.IndexFunc(entries, func(m api.PlanMachine) bool { return !m.Serve }); i >= 0 && entries[i].Hypervisor != "" {
+		on = entries[i].Hypervisor
 		line("on: %q  # a name in the node's setting hypervisors", on)
 	}
 	if p.ObjectiveSeconds != 0 {
@@ -56,6 +56,9 @@ func Format(p api.RecoveryPlan) string {
 	line("# The machines of a step start together, and the next step starts when their checks have passed.")
 	line("# The entry others stands for the protected machines that no plan names, including future ones. Name one as in {machine: db}.")
 	line(`# Checks: agent, "port 10.0.0.5:443", "run COMMAND", "hook NAME". A machine without checks never counts as passed.`)
+	if slices.ContainsFunc(entries, func(m api.PlanMachine) bool { return m.Serve }) {
+		line("# With serve, a gateway of the standby site serves the volumes of a group to hosts, and nothing is booted.")
+	}
 	line("steps:")
 	for i, m := range entries {
 		indent := "  - "
@@ -93,6 +96,12 @@ func formatMachine(m api.PlanMachine, others *api.PlanOthers, on string) string 
 		f[0] = "others: " + quotedList(others.Hosts)
 	} else if m.Other {
 		f[0] = "others: " + allHosts
+	}
+	if m.Serve {
+		f = append(f, "serve: true")
+		f.addIf(m.WaitSeconds != 0, "wait", durationText(m.WaitSeconds))
+		f.addIf(m.Optional, "optional", "true")
+		return f.text()
 	}
 	f.addIf(m.Hypervisor != on && m.Hypervisor != "", "on", strconv.Quote(m.Hypervisor))
 	f.addIf(m.Start != "", "start", word(m.Start))

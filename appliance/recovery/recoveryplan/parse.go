@@ -40,6 +40,7 @@ type Site struct {
 	Groups      []string          // as GATEWAY/GROUP, or as the name of the group's machine
 	IDs         map[string]string // equal for the names of one group; may be nil
 	Planned     map[string]string // the name of the plan that already names a group
+	Protected   map[string]bool   // the names of the groups that are copies of machines
 	Hosts       []string          // the gateways
 	Others      map[string]string // the name of the plan that has the other machines of a gateway; "" stands for all gateways
 	Hypervisors []string
@@ -70,6 +71,7 @@ type machineKeys struct {
 	Wait     config.Duration `yaml:"wait"`
 	Optional bool            `yaml:"optional"`
 	Start    string          `yaml:"start"`
+	Serve    bool            `yaml:"serve"`
 	Others   []string        `yaml:"others"`
 }
 
@@ -181,7 +183,9 @@ func (v *validator) plan(f planFile) api.RecoveryPlan {
 		for j, keys := range step {
 			m := v.machine(steps.Content[i].Content[j], keys)
 			m.Step, m.Hypervisor = i+1, cmp.Or(keys.On, f.On)
-			if m.Hypervisor == "" {
+			if m.Serve {
+				m.Hypervisor = ""
+			} else if m.Hypervisor == "" {
 				v.fail(v.root, "name", "the plan does not say where its machines start: add on: NAME; %s", v.hypervisorChoice())
 			}
 			if keys.Others != nil {
@@ -233,6 +237,10 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 	keys.Group = cmp.Or(keys.Group, keys.Machine)
 	m := api.PlanMachine{Group: keys.Group, Memory: int64(keys.Memory), CPUs: keys.CPUs, Optional: keys.Optional, Start: keys.Start,
 		WithinSeconds: v.seconds(n, "within", cmp.Or(keys.Within, config.Duration(defaultWithin))), WaitSeconds: v.seconds(n, "wait", keys.Wait)}
+	if keys.Serve {
+		m.Serve = true
+		v.checkServed(n, keys.Group)
+	}
 	if keys.Others == nil {
 		v.checkGroup(n, keys.Group)
 	}
@@ -265,6 +273,18 @@ func (v *validator) machine(n *yaml.Node, keys machineKeys) api.PlanMachine {
 		m.Checks = append(m.Checks, check)
 	}
 	return m
+}
+
+// checkServed checks the entry of a group that is served instead of booted.
+func (v *validator) checkServed(n *yaml.Node, group string) {
+	if v.site.Protected[group] {
+		v.fail(n, "serve", "%s is a protected machine, and only attached volumes can be served", group)
+	}
+	for _, key := range []string{"others", "on", "memory", "cpus", "check", "within", "start"} {
+		if child(n, key) != nil {
+			v.fail(n, key, "%s is for machines that boot, and cannot be combined with serve", key)
+		}
+	}
 }
 
 func (v *validator) checkGroup(n *yaml.Node, group string) {

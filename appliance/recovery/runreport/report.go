@@ -75,7 +75,8 @@ func objective(run api.Run) string {
 }
 
 func machinesState(run api.Run) string {
-	if run.Kind != api.RunDrill {
+	boots := slices.ContainsFunc(run.Machines, func(m api.RunMachine) bool { return !m.Serve })
+	if run.Kind != api.RunDrill || !boots {
 		return ""
 	}
 	return map[string]string{
@@ -91,6 +92,7 @@ func newMachine(m api.RunMachine) machine {
 	if m.Domain != "" {
 		facts = append(facts, fact{"Domain", m.Domain + " on " + m.Hypervisor})
 	}
+	facts = append(facts, servedFacts(m)...)
 	for _, c := range m.Results {
 		facts = append(facts, fact{"Check", c.Check + ": " + checkOutcome(c, m.Result != "")})
 	}
@@ -105,6 +107,20 @@ func newMachine(m api.RunMachine) machine {
 	return out
 }
 
+func servedFacts(m api.RunMachine) []fact {
+	switch {
+	case !m.Serve || m.Result != api.ResultPassed:
+		return nil
+	case m.Served == nil:
+		return []fact{{"Check", "the point has no known lost blocks, and a sample of each volume can be read"}}
+	}
+	facts := []fact{{"Served by", "gateway " + m.Served.Gateway + ", as group " + m.Served.Group}}
+	for _, v := range m.Served.Volumes {
+		facts = append(facts, fact{"Volume", v.Name + " at " + cmp.Or(v.Attach.ISCSI, v.Attach.NBD)})
+	}
+	return facts
+}
+
 func machineOutcome(m api.RunMachine) string {
 	text := cmp.Or(m.Result, m.Phase)
 	if m.Result == api.ResultFailed {
@@ -113,6 +129,8 @@ func machineOutcome(m api.RunMachine) string {
 	switch {
 	case m.Result == api.ResultStarted:
 		text += ", but it has no checks"
+	case m.Result == api.ResultDefined && m.Serve:
+		text = "failed over, and not served"
 	case m.Result == api.ResultDefined:
 		text += ", and left off"
 	case m.Result == "" && (m.Phase == api.MachineRemoved || m.Phase == api.MachinePending):

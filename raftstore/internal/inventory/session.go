@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"time"
 
@@ -35,15 +36,29 @@ func WithSession(s *meta.State, open *meta.OpenSession, r *rpc.OpenSessionReques
 			place.Node = caller.Name
 		}
 		moved := old.GetLive().GetCutover() && g.GatewayName != old.GetHome().GetGateway() // it will return to its new host
-		if next.Live = place; next.Kind == "" || moved {
+		served := old.GetLive().GetGateway() == g.GatewayName
+		next.Live = place
+		if (next.Kind == "" && !served) || moved {
 			next.Home = &rpc.MachineHome{Gateway: g.GatewayName}
 		}
 	case old == nil, chain.HandedOver(g.Head, open.Gateway):
 		return open, nil
 	case open.GatewayName == g.GatewayName && !r.GetReplace() && bytes.Equal(r.GetHolder(), g.Gateway[:]) && r.GetTerm() == 0 && !s.HasNoWriter(g.ID):
 		next.Live = cutoverPlace(s, g, place)
+		if next.Kind == "" && next.GetHome().GetGateway() != g.GatewayName {
+			next.Home = &rpc.MachineHome{Gateway: g.GatewayName}
+		}
+	case next.Live.GetGateway() == open.GatewayName:
+		// A node has chosen this gateway to serve the volumes until they return home.
+	case len(r.GetImages()) > 0 && next.Kind == "" && g.Gateway == chain.FailedOver(g.ID) && next.Live != nil &&
+		!rights.SameSite(s, next.GetHome().GetGateway(), open.GatewayName):
+		// An operator has done the same with a restore.
+		next.Live.Gateway = open.GatewayName
+		next.Home = &rpc.MachineHome{Gateway: next.GetHome().GetGateway(), Group: cmp.Or(next.GetHome().GetGroup(), g.Name)}
 	case len(r.GetImages()) > 0: // the machine's disks become the gateway's volumes, which it attaches from now on
 		next.Kind, next.Live, next.Writer, next.Home = "", nil, nil, &rpc.MachineHome{Gateway: open.GatewayName}
+	case next.Live.GetGateway() != "":
+		next.Live = nil
 	case next.Live == nil, !undoes, restore && next.Kind != "":
 		// The machine stays where it is. A copy that is restored for a protector does not run.
 	case next.Live.GetRunning() && !restore:

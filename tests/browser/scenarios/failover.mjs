@@ -86,7 +86,7 @@ await scenario(async () => {
   });
 
   await step("two groups are failed over with one form", page, async () => {
-    await page.getByLabel("to confirm").fill("gw");
+    await page.getByRole("region", { name: "Release the disks of gw" }).getByLabel("to confirm").fill("gw");
     await page.getByRole("button", { name: "Fail over the selected groups" }).click();
     await sees(page, "main pre", "weir migrate domain --failover gw/mail");
     await sees(page, "main pre", "weir migrate domain --failover gw/shop");

@@ -33,8 +33,8 @@ func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, repo
 	if err != nil {
 		return api.Failover{}, err
 	}
-	done, err := s.run(ctx, site, []*rpc.GroupStatus{g},
-		api.FailoverGroupsRequest{Disks: in.Disks, Without: in.Without, Force: in.Force, SkipCompare: in.SkipCompare}, report)
+	options := api.FailoverGroupsRequest{Disks: in.Disks, Without: in.Without, Force: in.Force, SkipCompare: in.SkipCompare}
+	done, err := s.run(ctx, site, []*rpc.GroupStatus{g}, batchRequest{FailoverGroupsRequest: options}, report)
 	if err != nil {
 		return api.Failover{}, err
 	}
@@ -43,17 +43,46 @@ func (s *Coordinator) Failover(ctx context.Context, in api.FailoverRequest, repo
 
 // FailoverGroups implements admin.Failovers.
 func (s *Coordinator) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
+	return s.failOver(ctx, batchRequest{FailoverGroupsRequest: in}, report)
+}
+
+// FenceToServe is the first half of FailoverGroups with in.Serve. It chooses the gateways and fences the groups, but serves nothing yet.
+func (s *Coordinator) FenceToServe(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
+	in.Serve = true
+	return s.failOver(ctx, batchRequest{FailoverGroupsRequest: in, onlyFence: true}, report)
+}
+
+// ServeMoved is FailoverGroups with in.Serve for groups whose cutover has just detached in.Disks.
+func (s *Coordinator) ServeMoved(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
+	in.Serve = true
+	return s.failOver(ctx, batchRequest{FailoverGroupsRequest: in, unwritten: true}, report)
+}
+
+// batchRequest is a request with the options that only plans use.
+type batchRequest struct {
+	api.FailoverGroupsRequest
+	onlyFence bool
+	unwritten bool // the disks still equal the newest point
+}
+
+func (s *Coordinator) failOver(ctx context.Context, in batchRequest, report func(api.Progress)) ([]api.Failover, error) {
+	if in.Gateway != "" && !in.Serve {
+		return nil, fmt.Errorf("%w: --gateway needs --serve", api.ErrInvalid)
+	}
+	if in.Serve && len(in.Without) > 0 {
+		return nil, fmt.Errorf("%w: a gateway serves all volumes of a group, so --without cannot be combined with --serve", api.ErrInvalid)
+	}
 	site, err := readSite(ctx, s.proc, s.cluster, s.clones)
 	if err != nil {
 		return nil, err
 	}
-	if in.At == api.LatestPoint && !s.isSnapshot(ctx, site, in) {
+	if in.At == api.LatestPoint && !s.isSnapshot(ctx, site, in.FailoverGroupsRequest) {
 		in.At = ""
 	}
 	if in.At != "" || !in.Time.IsZero() || len(in.Points) > 0 {
 		site = site.withEmptied(in.Groups)
 	}
-	groups, err := site.selectGroups(in.Groups)
+	groups, err := site.selectGroups(in.Groups, in.Serve)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +91,7 @@ func (s *Coordinator) FailoverGroups(ctx context.Context, in api.FailoverGroupsR
 
 // isSnapshot reports whether one of the requested groups may have a snapshot whose name is in.At.
 func (s *Coordinator) isSnapshot(ctx context.Context, site standbySite, in api.FailoverGroupsRequest) bool {
-	groups, _ := site.selectGroups(in.Groups) // the caller reports the error
+	groups, _ := site.selectGroups(in.Groups, in.Serve) // the caller reports the error
 	return slices.ContainsFunc(groups, func(g *rpc.GroupStatus) bool {
 		id, _ := rpc.ToGroup(g.GetGroup())
 		p, err := s.cluster.FindPoint(ctx, id, in.At)
@@ -75,45 +104,49 @@ type batch []*failover
 
 // run checks all groups before it changes anything, and fences all before it prepares a disk, so that the machines of an application
 // stop replicating at nearly the same time.
-func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.GroupStatus, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
-	b, err := s.newBatch(ctx, site, groups, in, report)
+func (s *Coordinator) run(ctx context.Context, site standbySite, groups []*rpc.GroupStatus, in batchRequest, report func(api.Progress)) ([]api.Failover, error) {
+	b, err := s.newBatch(ctx, site, groups, in.FailoverGroupsRequest, report)
 	if err != nil {
 		return nil, err
 	}
-	if in.DryRun {
-		if err := s.check(ctx, b, in); err != nil {
+	if !in.DryRun {
+		for _, f := range b {
+			var end func()
+			if ctx, end, err = s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: f.plan.ID}); err != nil {
+				return nil, err
+			}
+			defer end()
+		}
+		if site, err = readSite(ctx, s.proc, s.cluster, s.clones); err != nil { // another failover may have ended before the gate was passed
 			return nil, err
 		}
-		return s.results(ctx, b), nil
-	}
-	for _, f := range b {
-		var end func()
-		if ctx, end, err = s.gate.Begin(ctx, gate.Op{Kind: gate.Failover, Subject: f.plan.ID}); err != nil {
-			return nil, err
+		for _, f := range b {
+			if err := f.load(site); err != nil {
+				return nil, err
+			}
 		}
-		defer end()
 	}
-	if site, err = readSite(ctx, s.proc, s.cluster, s.clones); err != nil { // another failover may have ended before the gate was passed
+	if in.Serve {
+		return s.serve(ctx, b, in)
+	}
+	if err := s.checkAndExecute(ctx, b, in.FailoverGroupsRequest); err != nil {
 		return nil, err
 	}
-	for _, f := range b {
-		if err := f.load(site); err != nil {
-			return nil, err
-		}
-	}
-	if err := s.check(ctx, b, in); err != nil {
-		return nil, err
+	return s.results(ctx, b), nil
+}
+
+// checkAndExecute fails the groups over, unless the request is a dry run or one of them is refused.
+func (s *Coordinator) checkAndExecute(ctx context.Context, b batch, in api.FailoverGroupsRequest) error {
+	if err := s.check(ctx, b, in); err != nil || in.DryRun {
+		return err
 	}
 	pending := b.pending()
 	for _, f := range pending {
 		if err := f.prepare(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if err := pending.execute(ctx); err != nil {
-		return nil, err
-	}
-	return s.results(ctx, b), nil
+	return pending.execute(ctx)
 }
 
 // newBatch returns a failover for each group, with the disks and exclusions that concern its volumes.
@@ -126,7 +159,7 @@ func (s *Coordinator) newBatch(ctx context.Context, site standbySite, groups []*
 			return nil, err
 		}
 		f := &failover{proc: s.proc, cluster: s.cluster, in: api.FailoverRequest{Group: describe.UUID(g.GetGroup()), Disks: map[string]string{},
-			Force: in.Force, SkipCompare: in.SkipCompare}}
+			Force: in.Force, SkipCompare: in.SkipCompare}, serve: in.Serve}
 		name := describe.GroupName(g)
 		f.report = func(p api.Progress) {
 			reporting.Lock()

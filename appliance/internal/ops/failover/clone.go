@@ -240,10 +240,12 @@ func (f *failover) newClone(dir string) (*cloneRecord, error) {
 	rec := &cloneRecord{Chosen: f.point != nil, Places: map[string]string{}}
 	var volumes []*rpc.VolumeState
 	for _, v := range f.volumes() {
-		switch name := v.GetName(); {
+		name := v.GetName()
+		exempt := slices.Contains(plain.Exempt, name) && f.in.Disks[name] == "" && !f.serve
+		switch {
 		case slices.Contains(f.in.Without, name):
 			rec.Without = append(rec.Without, name)
-		case !rec.Chosen && (!slices.Contains(plain.Lacking, name) || slices.Contains(plain.Exempt, name) && f.in.Disks[name] == ""):
+		case !rec.Chosen && (!slices.Contains(plain.Lacking, name) || exempt):
 		case v.GetPartial():
 			return nil, f.site.missingDiskError(f.group, v)
 		default:
@@ -304,6 +306,11 @@ func (f *failover) defaultPlace(dir string, v *rpc.VolumeState, clone string) (s
 		return "", err
 	}
 	files := slices.DeleteFunc(slices.Concat(rec.Disks, f.site.disks), func(d api.Disk) bool { return d.Node != f.site.node || d.Kind != "raw" })
+	for _, d := range f.group.GetMachine().GetLive().GetDisks() { // the standby files may have become the volumes of a gateway
+		if f.serve && d.GetNode() == f.site.node && d.GetKind() == "raw" {
+			files = append(files, api.Disk{GroupID: f.plan.ID, Place: d.GetPath()})
+		}
+	}
 	for _, fits := range []func(api.Disk) bool{func(d api.Disk) bool { return d.VolumeID == id }, func(d api.Disk) bool { return d.GroupID == f.plan.ID }} {
 		if i := slices.IndexFunc(files, fits); dir == "" && i >= 0 {
 			dir = filepath.Dir(files[i].Place)
@@ -370,12 +377,16 @@ func (f *failover) serveClone(ctx context.Context) error {
 		case startable(c):
 			return true, nil
 		case c.Error != "" || c.Total == 0:
-			return false, fmt.Errorf("%w: clone %s was deleted or cannot be filled: %s", api.ErrUnavailable, c.Name, c.Error)
+			return false, unfilledError(c)
 		default:
 			f.report(api.Progress{What: stepFill, Done: c.Done, Total: c.Total, Unit: "bytes"})
 			return false, nil
 		}
 	})
+}
+
+func unfilledError(c *api.MigrationClone) error {
+	return fmt.Errorf("%w: clone %s was deleted or cannot be filled: %s", api.ErrUnavailable, c.Name, c.Error)
 }
 
 func (f *failover) createClone(ctx context.Context) error {

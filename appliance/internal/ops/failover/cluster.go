@@ -20,6 +20,7 @@ type Cluster interface {
 	Groups
 	Points
 	StandbyDisks
+	Gateways
 }
 
 // Groups reads and changes the state of the groups.

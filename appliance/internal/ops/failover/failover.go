@@ -38,6 +38,10 @@ type Coordinator struct {
 	clones  Clones
 	gate    *gate.Gate // shared by all groups
 	space   func(path string) reserve.Space
+	served  servedCache
+
+	// Attachable reports whether the access rules of a volume admit any host at a gateway's addresses. It is set before the first request.
+	Attachable func(group, volume ident.UUID, at api.Addresses) bool
 }
 
 // New returns the failover service of a provider node.
@@ -55,6 +59,7 @@ type failover struct {
 	point   *rpc.PointInfo // the point that an operator has chosen; nil for the newest
 	planned *cloneRecord   // the clone that this attempt has yet to create
 
+	serve     bool   // a gateway is to take the group, which needs a disk for every volume
 	onlyClone bool   // the failover is to a chosen point, in this attempt or an earlier one
 	recorded  uint64 // version of the machine's record that has this attempt's disks
 
@@ -84,7 +89,8 @@ func (f *failover) load(site standbySite) error {
 	if err != nil {
 		return err
 	}
-	site.again = f.point != nil && describe.Adopted(g) && describePoint(f.point).Digest != g.GetMachine().GetLive().GetPoint().GetDigest()
+	otherPoint := f.point != nil && describePoint(f.point).Digest != g.GetMachine().GetLive().GetPoint().GetDigest()
+	site.again = describe.Adopted(g) && otherPoint
 	f.site, f.group, f.id = site, g, id
 	if f.planned == nil {
 		f.plan, err = site.plan(g, f.in)
@@ -173,7 +179,7 @@ func (f *failover) missingDisks(adding bool) (errs []error) {
 	}
 	for _, v := range f.group.GetVolumes() {
 		name, place := v.GetName(), f.in.Disks[v.GetName()]
-		optional := place == "" && (f.plan.State == api.FailoverDone || slices.Contains(f.plan.Exempt, name))
+		optional := place == "" && !f.serve && (f.plan.State == api.FailoverDone || slices.Contains(f.plan.Exempt, name))
 		switch {
 		case optional, slices.Contains(f.in.Without, name), !slices.Contains(f.plan.Lacking, name):
 		case adding && place != "" && !v.GetPartial():

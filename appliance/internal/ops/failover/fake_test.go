@@ -34,6 +34,8 @@ import (
 // each, and the points 10 ("good"), 20 and 30. The gateway is gone.
 type fakeSite struct {
 	*Coordinator
+	Gateways // nil, because package tests/serve has real ones
+
 	t    *testing.T
 	dir  string // of the disks
 	shop *rpc.GroupStatus

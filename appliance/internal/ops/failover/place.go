@@ -14,8 +14,11 @@ import (
 
 // fenceTerm returns the term that identifies this node's records of the group's failover, or 0 if the group has yet to be fenced. A
 // machine that is protected again at this node's site has still been failed over, unless this node has new standby disks for it. Any
-// other node can fail it over once more.
+// other node can fail it over once more, and every node a group whose disks have become a gateway's volumes.
 func (s standbySite) fenceTerm(g *rpc.GroupStatus) uint64 {
+	if describe.Served(g) {
+		return 0
+	}
 	if describe.Adopted(g) && (s.again || g.GetMachine().GetLive().GetNode() != s.node || s.hasStandby(g)) {
 		return 0
 	}
@@ -41,7 +44,7 @@ func (s standbySite) elsewhere(g *rpc.GroupStatus) bool {
 func (f *failover) checkOneCopy() error {
 	live := f.group.GetMachine().GetLive()
 	switch {
-	case f.in.Force:
+	case f.in.Force, describe.Served(f.group):
 		return nil
 	case f.site.elsewhere(f.group):
 		return f.secondCopy(live)

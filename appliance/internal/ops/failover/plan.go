@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,7 +28,9 @@ type standbySite struct {
 	emptied    []*rpc.GroupStatus // groups whose newest point has no volume; only a failover to an earlier point can use them
 	disks      []api.Disk
 	clones     Clones
-	again      bool // the failover is of a machine that is protected at this node's site, and to another point than its last one
+	all        []*rpc.GroupStatus // also those without a point
+	gateways   []string           // those in the site of this node
+	again      bool               // the failover is of a machine that is protected at this node's site, and to another point than its last one
 }
 
 func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) (standbySite, error) {
@@ -50,6 +53,8 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 		return site, err
 	}
 	st, err := c.Status(ctx)
+	site.all = st.GetGroups()
+	site.gateways = describe.StandbyGateways(st, site.node)
 	for _, g := range st.GetGroups() {
 		g = describe.AtReadablePoint(g)
 		if clone, damage := site.storedClone(g); len(g.GetVolumes()) > 0 || clone != nil || damage != nil { // plan reports a damaged record
@@ -98,6 +103,7 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 				p.Live.Power = rpc.SightingRunning
 			}
 		}
+		p.Served = s.served.get(g)
 		out[i] = p
 	}
 	slices.SortFunc(out, func(a, b api.Failover) int { return strings.Compare(a.Name+a.ID, b.Name+b.ID) })
@@ -107,10 +113,15 @@ func (s *Coordinator) Failovers(ctx context.Context) ([]api.Failover, error) {
 var listAdvice = api.Step("to list the groups", "weir failover")
 
 // selectGroups returns the named groups, each once. A name without a slash that is no group's UUID selects a gateway's groups, except
-// those that have left it for good: by a cutover, by deletion, or by a failover at another node.
-func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ error) {
+// those that have left it for good: by a cutover, by deletion, or by a failover at another node. With serve, it selects only attached
+// volumes, including those that another gateway already serves.
+func (s standbySite) selectGroups(names []string, serve bool) (out []*rpc.GroupStatus, _ error) {
 	for _, name := range names {
 		g, err := s.group(name)
+		cameFrom := func(g *rpc.GroupStatus) bool { return describe.HomeName(g) == name }
+		if i := slices.IndexFunc(s.groups, cameFrom); serve && i >= 0 && errors.Is(err, api.ErrNotFound) {
+			g, err = s.groups[i], nil
+		}
 		if err == nil {
 			out = append(out, g)
 			continue
@@ -121,10 +132,17 @@ func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ err
 		before, known := len(out), false
 		var damage error
 		for _, g := range s.groups {
+			if serve && describe.Served(g) && describe.HomeGateway(g) == name {
+				out = append(out, g)
+				known = true
+			}
 			if g.GetGatewayName() != name {
 				continue
 			}
 			known = true
+			if serve && g.GetMachine().GetKind() != "" {
+				continue
+			}
 			p, err := s.plan(g, api.FailoverRequest{})
 			if err != nil { // it is already fenced, and must not hold up the others
 				damage = err
@@ -140,6 +158,8 @@ func (s standbySite) selectGroups(names []string) (out []*rpc.GroupStatus, _ err
 			return nil, err
 		case len(out) == before && damage != nil:
 			return nil, damage
+		case len(out) == before && serve:
+			return nil, api.Advise(fmt.Errorf("%w: gateway %s has no attached volumes to serve", api.ErrConflict, name), "%s", listAdvice)
 		case len(out) == before:
 			return nil, api.Advise(fmt.Errorf("%w: all groups have already left gateway %s", api.ErrConflict, name), "%s", listAdvice)
 		}

@@ -21,7 +21,7 @@ func TestSelectGroupsOfAGateway(t *testing.T) {
 	add("gw", "deleted", &rpc.Contact{State: api.GatewaySilent, Policy: &rpc.GroupPolicy{Retired: true, Standby: api.StandbyNone}})
 	add("gw", "moved", &rpc.Contact{State: api.GatewayMoved})
 	add("other", "running", &rpc.Contact{State: api.GatewaySilent})
-	groups, err := site.selectGroups([]string{"gw"})
+	groups, err := site.selectGroups([]string{"gw"}, false)
 	var got []string
 	for _, g := range groups {
 		got = append(got, g.GetGatewayName()+"/"+g.GetName())

@@ -73,7 +73,7 @@ func (s *Coordinator) watch(ctx context.Context, hypervisors map[string]*hypervi
 func (w watcher) update(ctx context.Context, g *rpc.GroupStatus, m *rpc.MachineRecord) {
 	w.derive(g, m)
 	if m.Live.GetNode() == w.node {
-		m.Live.Running = w.inUse(m.Live) || w.domainRuns(ctx, m.Live, false)
+		m.Live.Running = !describe.Served(g) && (w.inUse(m.Live) || w.domainRuns(ctx, m.Live, false))
 	}
 	m.Former = slices.DeleteFunc(m.Former, func(p *rpc.MachinePlace) bool {
 		if p.GetNode() != w.node {
@@ -85,7 +85,7 @@ func (w watcher) update(ctx context.Context, g *rpc.GroupStatus, m *rpc.MachineR
 		if p.Clone == m.Live.GetClone() && m.Live.GetNode() == w.node { // the name of a deleted clone can be used again
 			p.Clone = ""
 		}
-		p.Running = w.domainRuns(ctx, p, true) || w.inUse(p)
+		p.Running = w.domainRuns(ctx, p, true) || (p.Gateway == "" && w.inUse(p))
 		usable := slices.ContainsFunc(p.Disks, func(d *rpc.MachineDisk) bool { return !w.isStandby(d) && exists(d.Path) })
 		return !p.Running && !usable && p.Domain == "" && !describe.FailedOver(g)
 	})

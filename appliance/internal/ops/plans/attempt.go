@@ -215,7 +215,7 @@ func (a *attempt) tryGroups(ctx context.Context) error {
 	var passed []string
 	var try func(ids []string) error
 	try = func(ids []string) error {
-		list, err := a.failovers.FailoverGroups(ctx, limitedTo(in, slices.Concat(passed, ids)), func(api.Progress) {})
+		list, err := a.fenceGroups(ctx, a.run, limitedTo(in, slices.Concat(passed, ids)), func(api.Progress) {})
 		switch {
 		case err == nil:
 			a.tried, passed = list, append(passed, ids...)
@@ -288,7 +288,8 @@ func (a *attempt) withdrawResults(ctx context.Context) error {
 				r.Restarted = append(r.Restarted, id)
 			}
 		}
-		returned := describe.HasProtector(g) && g.GetMachine().GetLive() == nil && m.Domain != "" && r.Terms[id] != leftAt(g)
+		ran := m.Served != nil || (m.Domain != "" && describe.HasProtector(g))
+		returned := ran && g.GetMachine().GetLive() == nil && r.Terms[id] != leftAt(g)
 		if a.wanted[id] && returned && (!succeeded(m.Result) || a.in.Force || !a.in.All() || g.GetContact().GetState() != api.GatewayHeard) {
 			*m = api.RunMachine{PlanMachine: m.PlanMachine, GroupID: id, Phase: api.MachineDone}
 			r.Restarted = slices.DeleteFunc(r.Restarted, func(other string) bool { return other == id })

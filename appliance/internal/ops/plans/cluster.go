@@ -54,6 +54,8 @@ type Points interface {
 	PointAt(ctx context.Context, group ident.GroupID, t, now time.Time) (*rpc.PointInfo, error)
 	// LostRanges returns the ranges of p that are known to have no good copy.
 	LostRanges(ctx context.Context, p *rpc.PointInfo) (api.VolumeRanges, error)
+	// ReadSample reads parts of a volume at p, and returns their size.
+	ReadSample(ctx context.Context, p *rpc.PointInfo, volume string) (int64, error)
 	Pins(ctx context.Context) ([]*rpc.Pin, error)
 	AddPin(ctx context.Context, pin *rpc.Pin) error
 	// RemovePin removes a pin of any owner. A missing pin is not an error.
@@ -129,4 +131,12 @@ func (c clusterAdapter) LostRanges(ctx context.Context, p *rpc.PointInfo) (api.V
 
 func (c clusterAdapter) ChangeMachine(ctx context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error) {
 	return c.client.ChangeMachine(ctx, group, change)
+}
+
+func (c clusterAdapter) ReadSample(ctx context.Context, p *rpc.PointInfo, volume string) (int64, error) {
+	d, err := pointdev.At(c.client.Calls, p, volume, cluster.PointLabel(p))
+	if err != nil {
+		return 0, err
+	}
+	return d.ReadSample(ctx)
 }

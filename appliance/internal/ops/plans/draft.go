@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/recovery/recoveryplan"
 )
 
@@ -29,9 +30,11 @@ func (s *Service) DraftPlan(ctx context.Context, name, gateway string) (api.Plan
 	}
 	ids := groups.byName()
 	names := slices.DeleteFunc(groups.unplanned(all, gateway), func(group string) bool { return others != nil && groups[ids[group]].GetMachine().GetKind() != "" })
+	var served []string
 	draft := func(nics []api.MachineNIC) *plan {
 		hypervisor := cmp.Or(slices.Sorted(maps.Keys(s.proc.Config.Hypervisors))...)
 		p := &plan{planRecord: planRecord{Plan: recoveryplan.Draft(name, hypervisor, nics, names, others), GroupIDs: ids}}
+		recoveryplan.ServeFirst(&p.Plan, served)
 		s.resolve(p, claimsOf(append(all, p)), groups)
 		return p
 	}
@@ -43,7 +46,16 @@ func (s *Service) DraftPlan(ctx context.Context, name, gateway string) (api.Plan
 	var nics []api.MachineNIC
 	for id := range members {
 		m, _ := s.newestMachine(ctx, groups[id]) // the readiness check reports an error
-		nics = append(nics, m.Definition.NICs...)
+		if holdsOnlyData(groups[id], m) {
+			served = append(served, describe.GroupName(groups[id]))
+		} else {
+			nics = append(nics, m.Definition.NICs...)
+		}
+	}
+	slices.Sort(served)
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(served, name) })
+	if len(served) == len(members) && len(s.proc.Config.Hypervisors) == 0 {
+		others = nil // the entry would need a hypervisor
 	}
 	p := draft(nics).Plan
 	return api.PlanSet{Source: recoveryplan.Format(p), Plan: &p}, nil

@@ -93,7 +93,7 @@ func (s *Service) newDrill(ctx context.Context, p *plan, groups groupSet, in api
 // checkHypervisors refuses a run at a node that lacks one of the plan's hypervisors.
 func (s *Service) checkHypervisors(p *planRecord) error {
 	for _, m := range p.Plan.Machines {
-		if _, ok := s.proc.Config.Hypervisors[m.Hypervisor]; !ok {
+		if _, ok := s.proc.Config.Hypervisors[m.Hypervisor]; !ok && !m.Serve {
 			return api.Advise(fmt.Errorf("%w: node %s has no hypervisor %s in its configuration", api.ErrConflict, s.node(), m.Hypervisor),
 				"run the command on node %s, where the plan was set; or add the hypervisor to this node's setting hypervisors", p.Node)
 		}

@@ -107,7 +107,7 @@ func limitedTo(in api.FailoverGroupsRequest, ids []string) api.FailoverGroupsReq
 // gateway has returned.
 func (w *worker) failOver(ctx context.Context, in api.FailoverGroupsRequest) error {
 	defer w.report(api.Progress{})
-	_, failure := w.failovers.FailoverGroups(ctx, in, w.report)
+	_, failure := w.fenceGroups(ctx, w.record, in, w.report)
 	if failure == nil || len(in.Groups) == 1 || errors.Is(failure, api.ErrUnavailable) {
 		return failure
 	}
@@ -118,7 +118,7 @@ func (w *worker) failOver(ctx context.Context, in api.FailoverGroupsRequest) err
 	}
 	var errs []error
 	for _, id := range in.Groups {
-		_, err := w.failovers.FailoverGroups(ctx, limitedTo(in, []string{id}), w.report)
+		_, err := w.fenceGroups(ctx, w.record, limitedTo(in, []string{id}), w.report)
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -155,7 +155,9 @@ func (w *worker) fence(ctx context.Context) error {
 	for _, id := range in.Groups {
 		m := machineOf(r, id)
 		i := slices.IndexFunc(list, func(f api.Failover) bool { return f.ID == id && f.State == api.FailoverDone })
-		if i >= 0 && (r.At == "" || list[i].Point.Digest == m.Point.Digest) {
+		if g := groups[id]; m.Serve && describe.Served(g) && (r.At == "" || startedFrom(g, *m)) {
+			m.Point = describe.Place(g.GetMachine().GetLive()).Point
+		} else if i >= 0 && (r.At == "" || list[i].Point.Digest == m.Point.Digest) {
 			m.Point = list[i].Point
 		} else {
 			m.Phase, m.Result, m.Explanation = api.MachineDone, api.ResultFailed, "Its group could not be failed over."

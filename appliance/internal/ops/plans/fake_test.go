@@ -46,6 +46,7 @@ type fakeSite struct {
 	clones       []api.Clone
 	failedOver   []api.Failover
 	failoverErr  error
+	readErr      error
 	chosenErr    error  // of a failover to chosen points
 	broken       string // ID of a group that makes every failover with it fail
 	space        reserve.Space
@@ -299,6 +300,9 @@ func (s *fakeSite) FailoverGroups(ctx context.Context, in api.FailoverGroupsRequ
 	}
 	for _, g := range s.groups {
 		f := api.Failover{ID: describe.UUID(g.Group), Contact: g.Contact.State}
+		if in.Serve {
+			f.Served = &api.Served{Gateway: "gw2"}
+		}
 		if s.failoverErr != nil || !slices.Contains(in.Groups, f.ID) || describe.FailedOver(g) {
 			continue
 		}
@@ -339,4 +343,16 @@ func (s *fakeSite) NotRunning(context.Context, api.Run) []string { return s.off 
 func (s *fakeSite) ChangeMachine(_ context.Context, group ident.GroupID, change func(*rpc.MachineRecord) error) (*rpc.MachineRecord, error) {
 	m := s.groups[slices.IndexFunc(s.groups, func(g *rpc.GroupStatus) bool { return bytes.Equal(g.Group, group.UUID[:]) })].Machine
 	return m, change(m)
+}
+
+func (s *fakeSite) FenceToServe(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error) {
+	return s.FailoverGroups(ctx, in, report)
+}
+
+func (s *fakeSite) ServeMoved(context.Context, api.FailoverGroupsRequest, func(api.Progress)) ([]api.Failover, error) {
+	return nil, api.ErrUnsupported
+}
+
+func (s *fakeSite) ReadSample(context.Context, *rpc.PointInfo, string) (int64, error) {
+	return 0, s.readErr
 }

@@ -63,7 +63,7 @@ func (set groupSet) aliases(earlier map[string]string) map[string]string {
 	ids := map[string]string{}
 	for id, g := range set {
 		if m := g.GetMachine(); m != nil {
-			for _, name := range []string{m.GetName(), m.GetHome().GetGateway() + "/" + g.GetName()} {
+			for _, name := range []string{m.GetName(), m.GetHome().GetGateway() + "/" + describe.HomeGroup(g)} {
 				if other := set[ids[name]]; other == nil || describe.Supersedes(g, other) {
 					ids[name] = id
 				}

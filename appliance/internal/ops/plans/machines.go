@@ -41,7 +41,7 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 		}
 		verdict := judge.Machine(judge.FromCluster(g, now))
 		switch other := groups.replacement(g); {
-		case isAway(g, p.Node) && verdict.Kind == api.SourceVM && describe.FailoverTerm(g) != 0:
+		case isAway(g, p.Node) && (verdict.Kind == api.SourceVM || describe.Served(g)) && describe.FailoverTerm(g) != 0:
 			f.problem("%s has been failed over to %s. To bring it home, run: weir failback --plan %s", m.Group, verdict.Live.Where(), shell.Word(p.Plan.Name))
 		case isAway(g, p.Node):
 			f.problem("%s has been cut over or failed over, and no gateway protects its machine.", m.Group)
@@ -49,6 +49,8 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 			f.problem("%s was replaced by the new group %s, so a failover would start from outdated data. Set the plan again with that group.", m.Group, describe.GroupName(other))
 		case !inUse(g):
 			f.problem("Gateway %s no longer replicates %s. Restore the group, or remove it from the plan.", g.GetGatewayName(), m.Group)
+		case verdict.Unready != "" && verdict.Kind == "":
+			f.problem("%s. For details, run: weir status", strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:])
 		case verdict.Unready != "":
 			f.problem("%s. For details, run: weir machine show %s", strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:], shell.Word(verdict.Name))
 		}
@@ -97,7 +99,9 @@ func (s *Service) recordDomains(ctx context.Context, r *runRecord, groups groupS
 	}
 }
 
-func hasDomain(m api.RunMachine) bool { return !m.Started.IsZero() || m.Result == api.ResultDefined }
+func hasDomain(m api.RunMachine) bool {
+	return !m.Serve && (!m.Started.IsZero() || m.Result == api.ResultDefined)
+}
 
 func countStarted(run api.Run) (n int) {
 	for _, m := range run.Machines {

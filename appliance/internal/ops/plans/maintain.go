@@ -94,5 +94,8 @@ func (s *Service) basis(ctx context.Context, p *planRecord, groups groupSet, cac
 		fmt.Fprintln(digest, id, m.Start, slices.ContainsFunc(g.GetVolumes(), (*rpc.VolumeState).GetPartial))
 	}
 	fmt.Fprintln(digest, len(p.Plan.Machines), s.hypervisors.CheckNetworks(ctx, toStart, definitions))
+	if slices.ContainsFunc(toStart.Machines, isServed) {
+		fmt.Fprintln(digest, s.gatewayStates())
+	}
 	return fmt.Sprintf("%.8x", digest.Sum(nil))
 }

@@ -27,7 +27,7 @@ func moveCommand(plan string) string { return "weir migrate cutover --plan " + s
 
 // leftHome also counts a machine that a gateway at the standby site has adopted.
 func leftHome(g *rpc.GroupStatus) bool {
-	return describe.HasLeft(g) || g.GetMachine().GetKind() != "" && g.GetMachine().GetLive() != nil
+	return describe.HasLeft(g) || describe.Served(g) || (g.GetMachine().GetKind() != "" && g.GetMachine().GetLive() != nil)
 }
 
 // hasMoved reports whether the move r is the reason why a machine has left its home.
@@ -154,7 +154,7 @@ func (r *runRecord) isCutOver(m api.RunMachine, g *rpc.GroupStatus, disks []api.
 // startMove lets the worker start the pending machines, all of which must be cut over.
 func (s *Service) startMove(ctx context.Context, p *plan, r *runRecord, groups groupSet) {
 	for i := range r.Machines {
-		if m := &r.Machines[i]; m.Domain == "" && leftHome(groups[m.GroupID]) {
+		if m := &r.Machines[i]; m.Domain == "" && m.Served == nil && leftHome(groups[m.GroupID]) {
 			m.Point, _ = s.choosePoint(ctx, groups[m.GroupID], api.PlanPoints{}) // the newest point needs no call
 		}
 	}

@@ -72,9 +72,10 @@ func (v *gatewayMove) serve(ctx context.Context) (_ []byte, err error) {
 	}
 	visible := api.Run{RunSummary: r.RunSummary}
 	for _, m := range r.Machines {
-		if v.owns(m.GroupID) && (r.State != api.RunWaiting || m.Domain == "") { // the gateway cuts over all that a waiting move shows
-			visible.Machines = append(visible.Machines, api.RunMachine{PlanMachine: api.PlanMachine{Group: m.Group, Step: m.Step, Optional: m.Optional},
-				GroupID: m.GroupID, Point: m.Point, Phase: m.Phase, Result: m.Result, Started: m.Started, Ended: m.Ended})
+		moved := m.Domain != "" || m.Served != nil || describe.Served(v.groups[m.GroupID])
+		if v.owns(m.GroupID) && (r.State != api.RunWaiting || !moved) { // the gateway cuts over all that a waiting move shows
+			visible.Machines = append(visible.Machines, api.RunMachine{PlanMachine: api.PlanMachine{Group: m.Group, Step: m.Step, Optional: m.Optional, Serve: m.Serve},
+				GroupID: m.GroupID, Point: m.Point, Phase: m.Phase, Result: m.Result, Started: m.Started, Ended: m.Ended, Served: m.Served})
 		}
 	}
 	return json.Marshal(visible)

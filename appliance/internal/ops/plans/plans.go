@@ -124,7 +124,7 @@ func (p *plan) summary(now time.Time) api.PlanSummary {
 		out.NextDrill = times.Next(p.DrillsSince)
 	}
 	for _, m := range p.Plan.Machines {
-		g := api.PlanGroup{Name: m.Group, ID: p.GroupIDs[m.Group]}
+		g := api.PlanGroup{Name: m.Group, ID: p.GroupIDs[m.Group], Serve: m.Serve}
 		g.Unchecked = slices.Contains(p.unchecked, g.ID)
 		if r := p.newest(func(r *runRecord) bool { return isDrillWithResult(r) && machineOf(r, g.ID) != nil }); r != nil {
 			g.LastDrill, g.Drilled = cmp.Or(machineOf(r, g.ID).Result, api.ResultSkipped), r.Started
@@ -222,7 +222,9 @@ func (s *Service) parse(name, source string, all []*plan, groups groupSet) (plan
 	}
 	site := recoveryplan.Site{Groups: slices.Sorted(maps.Keys(ids)), IDs: ids, Planned: map[string]string{}, Others: claimed.others,
 		Hypervisors: slices.Sorted(maps.Keys(s.proc.Config.Hypervisors)), Hooks: slices.Sorted(maps.Keys(s.proc.Config.CheckHooks))}
+	site.Protected = map[string]bool{}
 	for group, id := range ids {
+		site.Protected[group] = groups[id].GetMachine().GetKind() != ""
 		site.Planned[group] = claimed.named[id]
 	}
 	for _, g := range groups {

@@ -63,11 +63,13 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	p = p.only(p.memberIDs())
 	machines, errs := make([]api.Machine, len(p.Plan.Machines)), make([]error, len(p.Plan.Machines))
 	daemon.InParallel(len(machines), func(i int) {
-		if g := groups[p.GroupIDs[p.Plan.Machines[i].Group]]; g != nil {
+		if g := groups[p.GroupIDs[p.Plan.Machines[i].Group]]; g != nil && !p.Plan.Machines[i].Serve {
 			machines[i], errs[i] = s.newestMachine(limited, g)
 		}
 	})
 	var f findings
+	var served []string
+	booted := p.memberIDs()
 	definitions := map[string]api.MachineDefinition{}
 	for i, m := range p.Plan.Machines {
 		g := groups[p.GroupIDs[m.Group]]
@@ -77,10 +79,17 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 			continue
 		case s.needsNoCheck(g):
 			continue
+		case m.Serve:
+			served = append(served, p.GroupIDs[m.Group])
+			delete(booted, p.GroupIDs[m.Group])
+			continue
 		case errs[i] != nil:
 			f.problem("The definition of %s cannot be read: %v.", m.Group, errs[i])
 		case machines[i].Source == api.MachineDetected:
 			f.warn("%s has no stored machine definition, so its hardware is guessed. To store one, run on its gateway: weir group machine %s --from FILE", m.Group, shell.Word(g.GetName()))
+		}
+		if holdsOnlyData(g, machines[i]) {
+			f.warn("%s has no boot loader. If hosts attach its volumes, change its entry to {group: %[1]s, serve: true}.", m.Group)
 		}
 		if home := g.GetMachine().GetHome(); g.GetMachine().GetKind() == api.SourceVM && len(home.GetDisks()) > 0 && home.GetLibvirt() == "" {
 			f.warn("%s cannot fail back to its host, because it is not a VM of libvirt.", m.Group)
@@ -92,8 +101,9 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	}
 	s.checkNode(&f, p.Plan)
 	if len(f.Problems) == 0 {
-		s.tryFailovers(limited, &f, p, groups)
+		s.tryFailovers(limited, &f, p.only(booted), groups)
 	}
+	s.checkServing(limited, &f, served)
 	hosts := s.hypervisors.Check(limited, s.toStart(p, groups), definitions)
 	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
 }
@@ -238,13 +248,14 @@ func (f *findings) checkChecks(m api.PlanMachine, hooks map[string]string) {
 }
 
 func (s *Service) checkNode(f *findings, p api.RecoveryPlan) {
-	if s.proc.Addresses().NBDListeners == "" {
+	onlyServes := len(p.Machines) > 0 && !slices.ContainsFunc(p.Machines, func(m api.PlanMachine) bool { return !m.Serve })
+	if s.proc.Addresses().NBDListeners == "" && !onlyServes {
 		f.problem("Node %s serves no clones, which drills and failovers to an earlier point need. Give it the setting serve_nbd, such as 127.0.0.1:10810.", s.node())
 	}
 	if s.proc.Config.DiskPlaces == nil {
 		f.warn("Node %s has no setting disk_places, so a gateway can choose any file or device there as a standby disk. Limit them, as in disk_places: [/srv/standby].", s.node())
 	}
-	if available := s.cloneSpace().Available(); available < p.DrillSpace {
+	if available := s.cloneSpace().Available(); available < p.DrillSpace && !onlyServes {
 		f.warn("A drill may write %s, and the node's data directory has %s free above its reserve. Set a smaller drill_space.", humanize.IBytes(uint64(p.DrillSpace)), humanize.IBytes(uint64(available)))
 	}
 }

@@ -46,6 +46,7 @@ func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.Re
 	id := a.plan.GroupIDs[entry.Group]
 	g, m := a.groups[id], machineOf(a.run, id)
 	out = api.ReviewMachine{Name: cmp.Or(g.GetMachine().GetName(), entry.Group), GroupID: id, Host: describe.HomeGateway(g), Step: entry.Step, Action: api.ReviewSkip}
+	out.Serve = entry.Serve
 	switch {
 	case slices.Contains(a.plan.retired, id):
 		out.Reason = "It is retired."
@@ -75,9 +76,16 @@ func (a *attempt) review(ctx context.Context, entry api.PlanMachine) (out api.Re
 func (a *attempt) reviewPoint(ctx context.Context, m api.RunMachine, out *api.ReviewMachine) api.MachineDefinition {
 	if i := slices.IndexFunc(a.tried, func(f api.Failover) bool { return f.ID == m.GroupID }); i >= 0 {
 		out.Loss, out.Warnings = a.tried[i].Loss, lostWarning(a.tried[i].LostRanges)
+		if served := a.tried[i].Served; m.Serve && served != nil && !m.Off {
+			out.Reason = "Gateway " + served.Gateway + " serves its volumes."
+			out.Warnings = append(out.Warnings, served.Warnings...)
+		}
 		if a.tried[i].State == api.FailoverDone { // without the plan
 			m.Point, out.Point = a.tried[i].Point, a.tried[i].Point
 		}
+	}
+	if m.Serve {
+		return api.MachineDefinition{}
 	}
 	var machine api.Machine
 	info, _, err := a.findPoint(ctx, m)

@@ -25,6 +25,8 @@ type Clones interface {
 type Failovers interface {
 	Failovers(ctx context.Context) ([]api.Failover, error)
 	FailoverGroups(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
+	FenceToServe(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
+	ServeMoved(ctx context.Context, in api.FailoverGroupsRequest, report func(api.Progress)) ([]api.Failover, error)
 }
 
 // Machines returns the definition of a group's machine at a point.
@@ -93,6 +95,7 @@ func (s *Service) engine(w *worker) *planrun.Engine {
 	e := &planrun.Engine{Hypervisors: map[string]string{}}
 	if w != nil {
 		e.Store, e.Site = w, w
+		e.Volumes = w
 	}
 	for name, h := range s.proc.Config.Hypervisors {
 		e.Hypervisors[name] = h.Libvirt

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -16,17 +15,11 @@ import (
 	"github.com/weirstor/weir/appliance/machine/hostconfig"
 	"github.com/weirstor/weir/appliance/recovery/planrun"
 	"github.com/weirstor/weir/replicate/rpc"
-	"github.com/weirstor/weir/target/backoff"
 )
 
-// Prepare implements planrun.Site. It waits through an election, because its error fails the machine.
+// Prepare implements planrun.Site.
 func (w *worker) Prepare(ctx context.Context, run api.Run, m api.RunMachine) (planrun.Prepared, error) {
-	for giveUp := time.Now().Add(cluster.LongTimeout); ; {
-		p, err := w.prepare(ctx, run, m)
-		if !errors.Is(err, api.ErrUnavailable) || time.Now().After(giveUp) || backoff.Sleep(ctx, daemon.ProgressInterval) != nil {
-			return p, err
-		}
-	}
+	return throughElection(ctx, func() (planrun.Prepared, error) { return w.prepare(ctx, run, m) })
 }
 
 func (w *worker) prepare(ctx context.Context, run api.Run, m api.RunMachine) (p planrun.Prepared, _ error) {
@@ -151,8 +144,14 @@ func (w *worker) failoverDisks(ctx context.Context, m api.RunMachine, p *planrun
 	if f.Clone != nil {
 		p.Warnings = append(p.Warnings, "It runs on clone "+f.Clone.Name+", and needs node "+w.node()+" until it is restarted on the filled disks.")
 	}
+	p.Warnings = append(p.Warnings, lossWarning(f)...)
+	return nil
+}
+
+// lossWarning names the writes that a failover to the newest point may have lost.
+func lossWarning(f api.Failover) []string {
 	if f.Newest.Digest == "" && (!f.Loss.Known || f.Loss.Seconds > 0) {
-		p.Warnings = append(p.Warnings, "Lost: "+f.Loss.Text()+".")
+		return []string{"Lost: " + f.Loss.Text() + "."}
 	}
 	return nil
 }

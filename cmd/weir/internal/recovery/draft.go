@@ -21,7 +21,8 @@ func draftCommand(r *cli.Remote) *cobra.Command {
 	var checks []string
 	var set bool
 	c := &cobra.Command{Use: "new PLAN", Short: "Write a plan for the groups that are in no other plan", Args: cobra.ExactArgs(1),
-		Long: "Prints a plan file that starts all present and future machines in one step.\nEdit it and pass it to weir recovery set, or store it at once with --set."}
+		Long: "Prints a plan file that starts all present and future machines in one step. Data volumes and datastores are served first.\n" +
+			"Edit it and pass it to weir recovery set, or store it at once with --set."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return r.Do(func(d *client.Client) error {
 			draft, err := client.Do(c.Context(), d, calls.DraftPlan, calls.DraftPlanIn{Plan: args[0], Gateway: gateway})

@@ -35,7 +35,7 @@ func FailoverCommand() *cobra.Command {
 	one := cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Failover, error) {
 		b := output.NewBar(c.ErrOrStderr(), r.JSON)
 		defer b.Close()
-		if in.At != "" || in.Instant || in.Dir != "" {
+		if in.At != "" || in.Instant || in.Dir != "" || in.Serve || in.Gateway != "" {
 			done, err := failOver(c, d, in, b.Report)
 			if err != nil {
 				return api.Failover{}, err
@@ -56,15 +56,18 @@ func FailoverCommand() *cobra.Command {
 		}
 	})
 	c := &cobra.Command{
-		Use: "failover [GATEWAY/GROUP...]", Short: "Fail over after the source site is lost: fence its groups, and prepare their standby disks", Args: cobra.ArbitraryArgs,
-		Long: "Run this on a provider node. Name machines or groups, or a gateway for all of its groups. All are checked first; if one is\n" +
+		Use: "failover [GATEWAY/GROUP...]", Short: "Fail over after the source site is lost: start a plan, serve volumes, or prepare standby disks", Args: cobra.ArbitraryArgs,
+		Long: "Run this on a provider node. Name a recovery plan to start its machines and serve its volumes.\n\n" +
+			"Name a volume, a group or a gateway, and add --serve, to have a gateway of the standby site serve attached volumes.\n" +
+			"The command then prints what each host must do.\n\n" +
+			"Without either, it only prepares the disks of the named machines, groups or gateways. All are checked first; if one is\n" +
 			"refused, nothing changes. Then each group is fenced, and one standby disk of each volume is brought to the newest recovery\n" +
 			"point and detached. Writes that the gateway had not sent are lost. Groups that you do not name are not affected.\n\n" +
 			"With --at, the machine starts from an earlier point instead. It runs on a clone at once, and the clone fills new disks\n" +
 			"in the background. The standby disks and the later points stay as they are.\n\n" +
 			"If the command is interrupted, run it again. Without arguments, it lists the groups and what each would lose.",
-		Example: "  weir failover\n  weir failover gw1 --dry-run\n  weir failover gw1\n  weir failover gw1/mail gw1/shop\n  weir failover gw1/mail --at 14:00\n" +
-			"  weir failover --plan shop --host gw1 --dry-run\n  weir failover --plan shop",
+		Example: "  weir failover --plan shop --host gw1 --dry-run\n  weir failover --plan shop\n  weir failover datastore --serve\n" +
+			"  weir failover\n  weir failover gw1 --dry-run\n  weir failover gw1/mail gw1/shop\n  weir failover gw1/mail --at 14:00",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if in.Disks, err = cli.ParsePlaces(disks); err != nil {
 				return err
@@ -77,7 +80,7 @@ func FailoverCommand() *cobra.Command {
 			switch in.Groups = args; {
 			case c.Flags().Changed("at") && in.At == "": // probably an unset variable in a script
 				return fmt.Errorf("%w: --at is empty", exit.ErrUsage)
-			case len(args) == 0 && (in.At != "" || in.Instant):
+			case len(args) == 0 && (in.At != "" || in.Instant || in.Serve):
 				return fmt.Errorf("%w: name the groups to fail over, or their gateway", exit.ErrUsage)
 			case len(args) == 0:
 				return list(c, args)
@@ -89,6 +92,8 @@ func FailoverCommand() *cobra.Command {
 	}
 	r.AddFlags(c)
 	f := c.Flags()
+	f.BoolVar(&in.Serve, "serve", false, "have a gateway of the standby site serve the attached volumes, protected again")
+	f.StringVar(&in.Gateway, "gateway", "", "with --serve: the `GATEWAY` that serves them (default: one in this node's site)")
 	f.StringArrayVar(&disks, "disk", nil, "`VOLUME=PATH` of the standby disk to use, or of a new one to write on this node")
 	f.StringArrayVar(&in.Without, "without", nil, "continue without a disk for `VOLUME`")
 	f.StringVar(&in.At, "at", "", "start from the recovery point with this name or number, or from the newest one up to this time (`TIME|POINT`)")
@@ -97,7 +102,7 @@ func FailoverCommand() *cobra.Command {
 	f.BoolVar(&in.Force, "force", false, "fail over although the gateway is not known to be gone, or the machine already has disks at another node")
 	f.BoolVar(&in.SkipCompare, "skip-compare", false, "do not read block devices and NBD exports in full first")
 	f.BoolVar(&in.DryRun, "dry-run", false, "only check the disks, and show what would be fenced and lost")
-	return withPlanFailover(r, c, &in)
+	return withNames(r, withPlanFailover(r, c, &in), &in)
 }
 
 // failOver makes the request for several groups. Its At may be a time, which is read in this machine's zone.
@@ -110,11 +115,27 @@ func failOver(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest, 
 		}
 		in.Time, badTime = lookup.Time(st, in.At)
 	}
+	if in.Serve && !in.DryRun {
+		if err := requireServing(c, d, in); err != nil {
+			return nil, err
+		}
+	}
 	done, err := client.Follow(c.Context(), d, calls.FailoverGroups, in, report)
 	if errors.Is(err, api.ErrNotFound) && badTime != nil && !errors.Is(badTime, pointtime.ErrNoTime) {
 		err = badTime
 	}
 	return done.Items, err
+}
+
+// requireServing refuses a node of an earlier release, which would ignore in.Serve, and fail over the gateway's machines too.
+func requireServing(c *cobra.Command, d *client.Client, in api.FailoverGroupsRequest) error {
+	in.DryRun = true
+	tried, _ := client.Follow(c.Context(), d, calls.FailoverGroups, in, nil) // the real request reports a refusal
+	if len(tried.Items) > 0 && tried.Items[0].Served == nil {
+		return api.Advise(fmt.Errorf("%w: this node cannot serve volumes, so nothing was changed", api.ErrUnsupported),
+			"upgrade it, or fail over without --serve")
+	}
+	return nil
 }
 
 var uuid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
@@ -137,7 +158,9 @@ func showFailovers(p *output.Printer, list []api.Failover) {
 		if f.State == api.FailoverFenced && f.Live != nil && len(f.Live.Disks) > 0 {
 			p.Line("  %s: failed over to %s", f.Name, f.Live.Text())
 		}
-		if f.Clone != nil {
+		if f.Served != nil && f.Served.Group != "" {
+			p.Line("  %s: served at the standby site; its home is %s", f.Name, f.Served.Home)
+		} else if f.Clone != nil {
 			p.Line("  %s: the machine starts from %s; %s", f.Name, pointText(f.Point), cloneText(f.Clone))
 		}
 	}
@@ -209,6 +232,10 @@ func showDryRun(p *output.Printer, list []api.Failover) {
 	}
 	showFailovers(p, plain)
 	for _, f := range list {
+		if f.Served != nil {
+			p.Line("\ngateway %s would serve %s", f.Served.Gateway, f.Served.Home)
+			showServedWarnings(p, *f.Served)
+		}
 		if f.Clone != nil {
 			p.Line("\n%s would start from %s, on a clone that fills:", f.Name, pointText(f.Point))
 			showCloneDisks(p, f.Clone)
@@ -227,7 +254,22 @@ func showCloneDisks(p *output.Printer, c *api.MigrationClone) {
 }
 
 func showFailedOver(p *output.Printer, list []api.Failover) {
-	var start, release, protect, home, revoke []string
+	var released []api.Failover
+	for _, f := range list {
+		if f.Served != nil {
+			showServed(p, f)
+		} else {
+			released = append(released, f)
+		}
+	}
+	if len(released) > 0 {
+		showReleased(p, released)
+	}
+}
+
+// showReleased describes groups that are failed over to plain disks.
+func showReleased(p *output.Printer, list []api.Failover) {
+	var start, serve, release, protect, home, revoke []string
 	for _, f := range list {
 		p.Line("group %s is failed over to %s", f.Name, pointText(f.Point))
 		if f.Newest.Digest != "" {
@@ -257,6 +299,7 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 		start = append(start, f.StartCommand())
 		switch f.Kind {
 		case "":
+			serve = append(serve, api.ServeCommand(f.Name))
 			protect = append(protect, api.ProtectCommand(f.Name, f.Destination()))
 		case api.SourceVM:
 			home = append(home, api.Elsewhere{Machine: f.Machine, VM: true}.Command())
@@ -269,6 +312,9 @@ func showFailedOver(p *output.Printer, list []api.Failover) {
 	}
 	p.Line("\nfenced: %s, and no other group\n", groupsText(list))
 	steps := []string{api.Step("make sure that the old machines are off; then print a libvirt definition for each, review it, and start it", start...)}
+	if len(serve) > 0 {
+		steps = append(steps, api.Step("or, if hosts attach the volumes, have a gateway of this site serve and protect them", serve...))
+	}
 	if len(release) > 0 {
 		steps = append(steps, api.Step("when weir failover shows that the new disks are complete, shut the machine down and delete its clone; the disks stay", release...))
 	}

@@ -181,7 +181,11 @@ func showPlan(p *output.Printer, s planWithRuns) {
 		for _, c := range m.Checks {
 			checks = append(checks, c.String())
 		}
-		p.Row(m.Step, m.Group, m.Hypervisor, output.OrDash(s.Groups[i].LastDrill), output.OrDash(strings.Join(checks, ", ")))
+		on := m.Hypervisor
+		if m.Serve {
+			on = "(served)"
+		}
+		p.Row(m.Step, m.Group, on, output.OrDash(s.Groups[i].LastDrill), output.OrDash(strings.Join(checks, ", ")))
 	}
 	if len(s.Runs) > 0 {
 		p.Line("")

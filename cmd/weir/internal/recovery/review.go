@@ -27,6 +27,8 @@ func showReview(p *output.Printer, review api.PlanReview) {
 		}
 		if action == api.ReviewDefine {
 			action = "leave off"
+		} else if action == api.ReviewStart && m.Serve {
+			action = "serve"
 		}
 		p.Row(m.Step, m.Name, output.OrDash(m.Host), action, output.Time(m.Point.Time), output.OrDash(strings.Join(networks, ", ")), lost)
 	}

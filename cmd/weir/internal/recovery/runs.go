@@ -111,6 +111,17 @@ func showRun(p *output.Printer, run api.Run) {
 	var text strings.Builder
 	_ = runreport.Text(&text, run) // writing to memory cannot fail
 	printLines(p, text.String())
+	var volumes []api.ServedVolume
+	for _, m := range run.Machines {
+		if m.Served != nil {
+			volumes = append(volumes, m.Served.Volumes...)
+		}
+	}
+	if len(volumes) > 0 {
+		p.Line("")
+		showHostSteps(p, volumes)
+		render.Advice(p, "", api.Step("to come home later, run on node "+run.Node, "weir failback --plan "+shell.Word(run.Plan)))
+	}
 }
 
 func reportCommand(r *cli.Remote) *cobra.Command {
@@ -217,7 +228,7 @@ func withPlanFailover(r *cli.Remote, c *cobra.Command, flags *api.FailoverGroups
 	c.Flags().StringArrayVar(&in.Start, "start", nil, "with --plan: start `MACHINE` although it was off")
 	c.Flags().StringArrayVar(&in.LeaveOff, "leave-off", nil, "with --plan: fail over and define `MACHINE`, but do not start it")
 	addSelection(c, &in.Selection)
-	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "drilled", "host", "machine", "start", "leave-off"}, []string{"disk", "without"}, func(c *cobra.Command) error {
+	return withPlan(c, &in.Plan, &in.Skip, []string{"skip", "drilled", "host", "machine", "start", "leave-off"}, []string{"disk", "without", "serve", "gateway"}, func(c *cobra.Command) error {
 		return r.Do(func(d *client.Client) error {
 			in.At, in.Force, in.SkipCompare, in.Dir = flags.At, flags.Force, flags.SkipCompare, flags.Dir
 			if err := resolveTime(c, d, &in.PlanPoints); err != nil {

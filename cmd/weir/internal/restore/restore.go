@@ -34,18 +34,20 @@ type command struct {
 func Command() *cobra.Command {
 	r := &command{}
 	c := &cobra.Command{
-		Use: "restore MACHINE --at POINT", Short: "Put a protected VM or server back to a recovery point or a time", Args: cobra.ExactArgs(1),
+		Use: "restore MACHINE --at POINT", Short: "Put a protected machine or an attached volume back to a recovery point or a time", Args: cobra.ExactArgs(1),
 		Long: "Run it at the machine's own gateway. It shows what it will do, and asks first. It saves the VM's present state as a snapshot\n" +
 			"for 30 days, and then writes the differences into the VM's own images. A deleted VM is created again. The VM cannot start\n" +
 			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n\n" +
 			"If the VM's host is lost, run it at another gateway of the same site, or at the reinstalled one, which takes the machine over.\n\n" +
+			"Give the name of an attached volume, or of its group for all volumes, to revert them. Hosts must detach them first.\n" +
+			"At a node, the name of a recovery plan prints the command for each of its members.\n\n" +
 			"For a physical server, boot a rescue system, and run the command there with --disk for each disk to overwrite.\n\n" +
 			"POINT is a snapshot's name, a point's END, latest, or a time, which selects the newest point that is not after it:\n" + pointtime.Forms + ".",
 		Example: "  weir restore web --at \"yesterday 18:00\" --stop\n  weir restore web --at before-upgrade --as web-old\n" +
-			"  weir restore db --at latest --disk sda=/dev/sda",
+			"  weir restore db --at latest --disk sda=/dev/sda\n  weir restore datastore --at 14:00",
 		ValidArgsFunction: cli.Complete(cli.ProtectedNames),
 	}
-	c.RunE = cli.Call(&r.remote, r.run, r.show)
+	c.RunE = r.orVolumes(cli.Call(&r.remote, r.run, r.show))
 	f, in := c.Flags(), &r.request
 	f.StringVar(&r.at, "at", "", "the recovery `POINT`")
 	f.BoolVar(&in.Stop, "stop", false, "shut the VM down if it runs, and power it off if that takes more than a minute")
@@ -64,9 +66,6 @@ func Command() *cobra.Command {
 }
 
 func (r *command) run(c *cobra.Command, d *client.Client, args []string) (out api.MachineRestored, err error) {
-	if r.at == "" {
-		return out, api.Advise(fmt.Errorf("%w: give a time, a point or a snapshot with --at", exit.ErrUsage), "to see the points, run: weir snapshot list")
-	}
 	if r.request.Only = strings.Join(r.only, ","); c.Flags().Changed("only") && len(r.request.OnlyDisks()) == 0 {
 		return out, fmt.Errorf("%w: --only needs the name of a disk", exit.ErrUsage)
 	}
@@ -134,9 +133,15 @@ func (r *command) confirm(c *cobra.Command, plan api.MachineRestored) error {
 			return err
 		}
 	}
-	switch {
-	case plan.Running && !r.request.Stop:
+	if plan.Running && !r.request.Stop {
 		return api.Advise(fmt.Errorf("%w: VM %s is running, and was not changed", api.ErrConflict, plan.Domain), "shut it down, or add --stop")
+	}
+	return r.ask(c)
+}
+
+// ask returns nil if the user agrees to the restore.
+func (r *command) ask(c *cobra.Command) error {
+	switch {
 	case r.yes:
 	case r.remote.JSON || !cli.AtTerminal(c):
 		return api.Advise(fmt.Errorf("%w: nothing was changed, because there is no terminal at which to ask", exit.ErrUsage), "to restore without the question, add --yes")

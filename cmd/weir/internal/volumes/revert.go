@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,12 +10,11 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/admin/pointtime"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
-	"github.com/weirstor/weir/target/shell"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
 )
 
 // revertCommand is weir volume revert.
@@ -63,7 +61,7 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 				err = badTime
 			}
 			return out, err
-		}, func(p *output.Printer, v api.Revert) { showRevert(p, in, v, now) }),
+		}, func(p *output.Printer, v api.Revert) { render.Revert(p, in, v, now) }),
 	}
 	f := c.Flags()
 	f.BoolVar(&all, "all-volumes", false, "revert all volumes of the group, as they were together")
@@ -71,73 +69,4 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 	f.BoolVar(&in.DiscardUnsent, "discard-unsent", false, "do not keep the present state: unsent writes to the reverted volumes are lost, and the revert cannot be undone")
 	f.BoolVar(&in.Yes, "yes", false, "confirm a revert that makes other hosts wait in mode sync, uses a former volume of the same name, or discards unsent snapshots")
 	return c
-}
-
-func showRevert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time) {
-	did, differ := "reverted", "written"
-	if v.DryRun {
-		did, differ = "would revert", "differ"
-	}
-	age := fmt.Sprintf("%s ago", now.Sub(v.To.Time).Round(time.Second))
-	if !in.Time.IsZero() && v.To.Name != in.Point {
-		age += ", " + pointtime.Gap(v.To.Time, in.Time)
-	}
-	p.Line("%s to point %s of %s, %s", did, cmp.Or(v.To.Name, fmt.Sprint(v.To.Point.End)), output.Time(v.To.Time), age)
-	for _, x := range v.Volumes {
-		p.Line("  %s: %s %s", x.Name, output.Size(x.Bytes), differ)
-		if x.Deleted {
-			p.Line("  %s was deleted: it is created again, with its access rules and without a standby disk", x.Name)
-		}
-	}
-	if len(v.Others) > 0 {
-		p.Line("  not reverted: %s", strings.Join(v.Others, ", "))
-	}
-	if v.DryRun && v.Backlog != nil {
-		showBacklog(p, v.Backlog)
-	}
-	if len(v.Discarded) > 0 {
-		p.Line("  unsent snapshots to be discarded: %s", strings.Join(v.Discarded, ", "))
-	}
-	for _, d := range v.Disks {
-		p.Line("  standby disk %s is up to date", d.Place)
-	}
-	for _, w := range v.Warnings {
-		p.Line("note: %s", w)
-	}
-	if v.Uncommitted && len(v.Volumes) > 0 {
-		p.Line("hosts may attach now; the standby site does not have the revert yet; to wait for it: weir wait %s", shell.Word(v.Volumes[0].Name))
-	}
-	for _, x := range v.Volumes {
-		if v.Before == "" || x.Deleted {
-			continue
-		}
-		if len(v.Volumes) > 1 && len(v.Others) == 0 {
-			p.Line("to undo it: weir volume revert %s@%s --all-volumes", shell.Word(x.Name), shell.Word(v.Before))
-			return
-		}
-		p.Line("to undo it: weir volume revert %s@%s", shell.Word(x.Name), shell.Word(v.Before))
-	}
-}
-
-// showBacklog prints what a revert must send before it can keep the present state, and whether the quota allows that.
-func showBacklog(p *output.Printer, b *api.RevertBacklog) {
-	unsent, quota := output.Size(b.Bytes), "none"
-	took := time.Duration(b.Seconds) * time.Second
-	if took > 0 {
-		unsent += fmt.Sprintf(", about %s to send", took)
-	}
-	if b.Overflow {
-		unsent = "more than " + unsent
-	}
-	if b.Quota.Bytes > 0 {
-		quota = fmt.Sprintf("%s of %s used", output.Size(b.Quota.Held), output.Size(b.Quota.Bytes))
-	}
-	p.Line("  unsent writes of the group: %s", unsent)
-	p.Line("  quota: %s", quota)
-	switch {
-	case b.Quota.Full:
-		p.Line("note: the quota is full, so unsent writes cannot be kept; raise the quota, or revert with --discard-unsent")
-	case b.Overflow || took >= time.Minute:
-		p.Line("note: a revert first sends the unsent writes; --discard-unsent skips that, and loses those to the reverted volumes")
-	}
 }

@@ -1,0 +1,51 @@
+package describe
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/raftstore/rights"
+	"github.com/weirstor/weir/replicate/rpc"
+)
+
+// Served reports whether a gateway of the standby site has taken a group of attached volumes, whose home is another gateway.
+func Served(g *rpc.GroupStatus) bool {
+	gateway := g.GetMachine().GetLive().GetGateway()
+	return gateway != "" && gateway == g.GetGatewayName() && !HasLeft(g)
+}
+
+// HomeGroup returns the name that a group has at its home. A gateway that serves it elsewhere may have given it another one.
+func HomeGroup(g *rpc.GroupStatus) string {
+	if m := g.GetMachine(); m.GetLive() != nil {
+		return cmp.Or(m.GetHome().GetGroup(), g.GetName())
+	}
+	return g.GetName()
+}
+
+// HomeName returns GATEWAY/GROUP for the home of a group.
+func HomeName(g *rpc.GroupStatus) string { return HomeGateway(g) + "/" + HomeGroup(g) }
+
+// StandbyGateways returns the gateways that an operator has put into the site of a node.
+func StandbyGateways(st *rpc.StatusReply, node string) (names []string) {
+	var site string
+	for _, h := range st.GetHosts() {
+		if h.GetRole() == rights.Node && h.GetName() == node {
+			site = h.GetSite()
+		}
+	}
+	for _, h := range st.GetHosts() {
+		if site != "" && h.GetRole() == rights.Gateway && h.GetSite() == site {
+			names = append(names, h.GetName())
+		}
+	}
+	return names
+}
+
+// GatewayGone reports whether the groups of a gateway show that it is stopped, unreachable or revoked.
+func GatewayGone(groups []*rpc.GroupStatus, gateway string) bool {
+	return slices.ContainsFunc(groups, func(g *rpc.GroupStatus) bool {
+		gone := !api.Failover{Contact: g.GetContact().GetState()}.NeedsForce()
+		return g.GetGatewayName() == gateway && gone && !g.GetContact().GetPolicy().GetRetired()
+	})
+}

@@ -1,0 +1,296 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/recovery/serveorder"
+	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// check decides which gateway serves the group, and on which disks. It changes nothing.
+func (v *serving) check(ctx context.Context) error {
+	g := v.group
+	v.result.Home = describe.HomeName(g)
+	if g.GetMachine().GetKind() != "" {
+		return api.Advise(fmt.Errorf("%w: %s is a protected machine, and no host attaches its volumes", api.ErrConflict, v.plan.Machine),
+			"fail it over without --serve")
+	}
+	if live := g.GetMachine().GetLive(); v.staysServed() {
+		v.stage = stageServed
+		v.result.Gateway = live.GetGateway()
+		v.result.Copied = !handedOut(live)
+		v.describeEarlierFailover(live)
+		return nil
+	}
+	if err := v.checkVolumes(); err != nil {
+		return err
+	}
+	if v.plan.State == api.FailoverMoved && v.point == nil {
+		v.stage = stageMoved
+		if err := cmp.Or(v.coordinator.checkIdle(v.failover), v.findMovedDisks()); err != nil {
+			return err
+		}
+		return v.chooseGateway(ctx, nil)
+	}
+	dryRun := v.request.FailoverGroupsRequest
+	dryRun.DryRun = true
+	noDisks := v.coordinator.check(ctx, batch{v.failover}, dryRun)
+	if noDisks != nil && (!v.mayCopy() || errors.Is(noDisks, api.ErrUnavailable)) {
+		return noDisks
+	}
+	v.disks = v.plannedDisks()
+	if err := v.chooseGateway(ctx, noDisks); err != nil {
+		return err
+	}
+	if v.result.Copied {
+		v.in.Without = volumeNames(g)
+	}
+	v.planned = nil // the check of the whole batch plans the clone again
+	return v.load(v.site)
+}
+
+// describeEarlierFailover replaces the plan of another failover by the result of the one that has led to live.
+func (v *serving) describeEarlierFailover(live *rpc.MachinePlace) {
+	v.plan.State = api.FailoverDone
+	v.plan.Point = describe.Place(live).Point
+	v.plan.Disks = []api.Disk{}
+	v.plan.Loss = api.Loss{}
+	if rec, err := readRecord[recordedLoss](v.site.recordDir(v.group), lossFile); err == nil && rec.Term == live.GetTerm() {
+		v.plan.Loss = rec.Loss
+	}
+}
+
+// staysServed reports whether the group is already served as the request wants it. Another failover would lose unsent writes, so an
+// unreachable gateway of this site is replaced only if the request names another one.
+func (v *serving) staysServed() bool {
+	live := v.group.GetMachine().GetLive()
+	otherPoint := v.point != nil && describePoint(v.point).End != live.GetPoint().GetEnd()
+	otherGateway := v.request.Gateway != "" && v.request.Gateway != live.GetGateway()
+	siteLost := live.GetNode() != v.site.node && !slices.Contains(v.site.gateways, live.GetGateway()) && !v.plan.NeedsForce()
+	return describe.Served(v.group) && !otherPoint && !otherGateway && !siteLost
+}
+
+// checkVolumes refuses a group that no gateway could take. A gateway continues from the volumes of the newest point.
+func (v *serving) checkVolumes() error {
+	refuse := func(format string, args ...any) error {
+		return api.Advise(fmt.Errorf("%w: group %s cannot be served, because %s", api.ErrConflict, v.plan.Name, fmt.Sprintf(format, args...)),
+			"fail it over without --serve, and give its disks to a gateway with weir volume create --adopt")
+	}
+	if len(v.group.GetVolumes()) == 0 {
+		return refuse("all its volumes have been deleted")
+	}
+	for _, now := range v.group.GetVolumes() {
+		if now.GetPartial() {
+			return refuse("the first sync of volume %s is not complete", now.GetName())
+		}
+		for _, then := range v.point.GetVolumes() {
+			same := volumeID(then).SameLineage(volumeID(now)) && then.GetSize() <= now.GetSize()
+			if then.GetName() == now.GetName() && !same {
+				return refuse("volume %s has been replaced by another one since that point", now.GetName())
+			}
+		}
+	}
+	return nil
+}
+
+func volumeID(v *rpc.VolumeState) ident.VolumeID {
+	id, _ := rpc.ToUUID(v.GetVolume()) // the cluster's IDs are valid
+	return ident.VolumeID{UUID: id}
+}
+
+func volumeNames(g *rpc.GroupStatus) (names []string) {
+	for _, v := range g.GetVolumes() {
+		names = append(names, v.GetName())
+	}
+	return names
+}
+
+// findMovedDisks sets the disks that a cutover has detached. The cluster knows them only for a group that has a record.
+func (v *serving) findMovedDisks() error {
+	live := v.group.GetMachine().GetLive()
+	for _, name := range volumeNames(v.group) {
+		i := slices.IndexFunc(live.GetDisks(), func(d *rpc.MachineDisk) bool { return d.GetVolume() == name && d.GetNode() == v.site.node })
+		path := v.in.Disks[name]
+		if path == "" && i >= 0 && live.GetCutover() {
+			path = live.GetDisks()[i].GetPath()
+		}
+		if path == "" {
+			return api.Advise(fmt.Errorf("%w: group %s was cut over, and this node does not know the disk of volume %s", api.ErrConflict, v.plan.Name, name),
+				"add --disk %s=PATH", shell.Word(name))
+		}
+		v.disks = append(v.disks, &rpc.MachineDisk{Volume: name, Kind: kindOf(path), Path: path, Node: v.site.node})
+	}
+	return nil
+}
+
+func (v *serving) plannedDisks() []*rpc.MachineDisk {
+	return v.site.placeOf(v.plan, v.onlyClone, 0, nil).GetDisks()
+}
+
+// mayCopy reports whether a copy of the newest point is as good as the disks. Disks that were handed out may have newer data.
+func (v *serving) mayCopy() bool {
+	written := describe.HasLeft(v.group) && handedOut(v.group.GetMachine().GetLive())
+	return v.request.unwritten || (v.point == nil && len(v.in.Disks) == 0 && !written)
+}
+
+// candidates returns the gateways that may serve the group. One that was chosen earlier may have begun to take it.
+func (v *serving) candidates() []string {
+	if chosen := cmp.Or(v.request.Gateway, v.assigned()); chosen != "" {
+		return []string{chosen}
+	}
+	return slices.DeleteFunc(slices.Clone(v.site.gateways), func(name string) bool { return name == describe.HomeGateway(v.group) })
+}
+
+// assigned returns the gateway that an interrupted attempt at this node has chosen, or "".
+func (v *serving) assigned() string {
+	if live := v.group.GetMachine().GetLive(); describe.HasLeft(v.group) && live.GetNode() == v.site.node {
+		return live.GetGateway()
+	}
+	return ""
+}
+
+// chooseGateway prefers a gateway that can use the disks to one that has to copy the group. noDisks is why there are none, or nil.
+func (v *serving) chooseGateway(ctx context.Context, noDisks error) error {
+	in := serveorder.Request{Action: serveorder.Check, Group: v.id, Volumes: volumeNames(v.group)}
+	if v.assigned() != "" && !handedOut(v.group.GetMachine().GetLive()) && v.mayCopy() {
+		noDisks = errors.New("the failover has released no disks")
+	}
+	if noDisks == nil {
+		in.Disks, noDisks = v.provenDisks()
+	}
+	var refusal error
+	for _, gateway := range v.candidates() {
+		offer, err := v.askForOffer(ctx, gateway, in, noDisks)
+		switch {
+		case errors.Is(err, api.ErrUnavailable):
+			return err
+		case err != nil:
+			refusal = cmp.Or(refusal, v.refusedBy(gateway, err))
+		case !offer.Copied:
+			v.result = offer
+			return nil
+		case v.result.Gateway == "":
+			v.result = offer
+		}
+	}
+	if v.result.Gateway != "" {
+		return nil
+	}
+	return cmp.Or(refusal, api.Advise(fmt.Errorf("%w: the site of node %s has no gateway that could serve group %s", api.ErrConflict, v.site.node, v.plan.Name),
+		"run a gateway there, and put it into that site with: weir cluster site standby GATEWAY --node %s", shell.Word(v.site.node)))
+}
+
+func (v *serving) refusedBy(gateway string, cause error) error {
+	return fmt.Errorf("%w: gateway %s cannot serve group %s: %w", api.ErrConflict, gateway, v.result.Home, cause)
+}
+
+// askForOffer returns how a gateway would serve the group.
+func (v *serving) askForOffer(ctx context.Context, gateway string, in serveorder.Request, noDisks error) (api.Served, error) {
+	offer := api.Served{Gateway: gateway, Home: v.result.Home}
+	if gateway == describe.HomeGateway(v.group) {
+		return offer, api.Advise(errors.New("it is the group's home"), "name a gateway of the standby site")
+	}
+	if describe.GatewayGone(v.site.all, gateway) {
+		return offer, api.Advise(errors.New("it is stopped or unreachable"), "start it")
+	}
+	v.report(api.Progress{What: "asking gateway " + gateway})
+	reply, err := v.cluster.Ask(ctx, gateway, in)
+	if err != nil {
+		return offer, err
+	}
+	for _, volume := range v.group.GetVolumes() {
+		if !v.coordinator.Attachable(v.id.UUID, volumeID(volume).UUID, reply.Addresses) {
+			return offer, api.Advise(fmt.Errorf("the access rules of volume %s admit none of its protocols", volume.GetName()),
+				"give it the setting iscsi, or nbd with nbd_tls, as the home gateway has")
+		}
+	}
+	if len(reply.Addresses.OpenToOthers()) == 0 && !reply.Addresses.NBDCertified {
+		offer.Warnings = append(offer.Warnings, "Gateway "+gateway+" accepts only hosts on its own computer. For others, change its setting iscsi.")
+	}
+	why := reply.NoDisks
+	if noDisks != nil {
+		p := api.ProblemOf(noDisks)
+		why = strings.TrimPrefix(p.Detail, p.Title+": ")
+	}
+	if why == "" {
+		return offer, nil
+	}
+	if !v.mayCopy() {
+		return offer, api.Advise(errors.New(why), "use a single gateway on the computer of node %s that may write to the disks", v.site.node)
+	}
+	offer.Copied = true
+	offer.Warnings = append(offer.Warnings, fmt.Sprintf("Gateway %s needs its own copy of %s, because %s.", gateway, offer.Home, why))
+	if gateway == v.assigned() { // a part of the copy may already use the space
+		return offer, nil
+	}
+	return offer, v.checkCopyFits(ctx, reply.Available)
+}
+
+// provenDisks returns the disks in the form of an order.
+func (v *serving) provenDisks() (disks []serveorder.Disk, _ error) {
+	for _, d := range v.disks {
+		if d.GetNode() != v.site.node || d.GetKind() == "nbd" {
+			return nil, fmt.Errorf("the disk of volume %s is not a file or device of node %s", d.GetVolume(), v.site.node)
+		}
+		disk, err := serveorder.NewDisk(v.id, d.GetVolume(), d.GetPath())
+		if err != nil {
+			return nil, err
+		}
+		disks = append(disks, disk)
+	}
+	return disks, nil
+}
+
+func (v *serving) checkCopyFits(ctx context.Context, available int64) error {
+	var sizes, need int64
+	for _, volume := range v.group.GetVolumes() {
+		sizes += volume.GetSize()
+	}
+	if sizes <= available { // counting the data takes longer
+		return nil
+	}
+	point, err := v.clonePoint(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range volumeNames(v.group) {
+		data, err := v.cluster.DataBytes(ctx, point, name)
+		if err != nil {
+			return err
+		}
+		need += data
+	}
+	if need > available {
+		return fmt.Errorf("it cannot use standby disks, and its data directory has %s free for a copy of %s",
+			humanize.IBytes(uint64(max(available, 0))), humanize.IBytes(uint64(need)))
+	}
+	return nil
+}
+
+// checkNames refuses groups that would bring the same volume name to one gateway.
+func checkNames(all []*serving) error {
+	type export struct{ gateway, volume string }
+	groups := map[export]string{}
+	for _, v := range all {
+		for _, name := range volumeNames(v.group) {
+			key := export{v.result.Gateway, name}
+			if other := groups[key]; other != "" {
+				return v.refusedBy(key.gateway, api.Advise(fmt.Errorf("group %s also has a volume %s", other, name),
+					"volume names must be unique on a gateway, so serve one group elsewhere with --gateway"))
+			}
+			groups[key] = v.result.Home
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package serving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/targetname"
+	"github.com/weirstor/weir/appliance/recovery/serveorder"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// describe returns the progress of a group that is being opened, or else how hosts attach its volumes.
+func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveorder.Reply, _ error) {
+	state := entry.Current()
+	status, _ := entry.Describe()
+	g := state.Group
+	switch {
+	case state.Err != nil:
+		return reply, errors.New(state.Err.Error()) // it is final, whatever its kind
+	case g == nil:
+		return serveorder.Reply{Progress: cmp.Or(status.Health.Progress, &api.Progress{What: status.Health.Reason})}, nil
+	case g.Diverged.Get() != nil:
+		return reply, api.Advise(fmt.Errorf("its group %s is read-only", g.Name), "%s", api.Step("to see why, run on that gateway", "weir events"))
+	}
+	served := &api.Served{Group: g.Name}
+	warn := func(format string, args ...any) {
+		served.Warnings = append(served.Warnings, fmt.Sprintf(format, args...))
+	}
+	there := "run on gateway " + a.Proc.CertName + ": "
+	at := a.Proc.Addresses()
+	at.NBD = reachable(at.NBD)
+	at.ISCSI = reachable(at.ISCSI)
+	for _, v := range g.Path.Volumes() {
+		access, err := a.Frontends.Access(ctx, v.Name())
+		if err != nil {
+			return reply, err
+		}
+		if text, action := api.Exposure(v.Name(), access, at); text != "" {
+			warn("Note that %s. To restrict it, %s", text, there+action)
+		}
+		if access.LocalOnly {
+			warn("The access rules of volume %s are not known, so other computers are refused. To set them, %s",
+				v.Name(), there+"weir volume access set "+shell.Word(v.Name())+" --host ADDRESS")
+		} else if len(access.Hosts)+len(access.Initiators) > 0 {
+			warn("Volume %s admits only the hosts that it admitted at home. To see them, %s",
+				v.Name(), there+"weir volume access show "+shell.Word(v.Name()))
+		}
+		served.Volumes = append(served.Volumes, api.ServedVolume{Name: v.Name(), ID: v.ID().String(), BlockSize: v.BlockSize(),
+			Attach: targetname.Attach(at, v.Name(), v.ID().UUID), Access: abridged(access)})
+	}
+	if entry.Record.Get().Act == group.ActOverwrite {
+		warn("The next recovery point follows when the gateway has read the disks once. To see the progress, %s",
+			there+"weir group show "+shell.Word(g.Name))
+		if status.Mode.Mode == api.ModeSync {
+			warn("Until then, the flushes of hosts wait, because the mode is sync. To let them work at once, %s",
+				there+"weir group mode async "+shell.Word(g.Name))
+		}
+	}
+	return serveorder.Reply{Served: served}, nil
+}
+
+// reachable replaces a wildcard by an address of this computer. Its bare host name may not resolve, least of all after a disaster.
+func reachable(listener string) string {
+	_, port, err := net.SplitHostPort(listener)
+	if err != nil || !config.Wildcard(listener) {
+		return listener
+	}
+	if own := cmp.Or(config.OwnAddress(), firstAddress()); own != "" {
+		return net.JoinHostPort(own, port)
+	}
+	return listener
+}
+
+// firstAddress returns an address of a computer that has no default route, or "".
+func firstAddress() string {
+	all, _ := net.InterfaceAddrs()
+	for _, address := range all {
+		if n, ok := address.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			return n.IP.String()
+		}
+	}
+	return ""
+}
+
+// abridged keeps of the rules what the instructions for hosts need, because Raft stores the reply.
+func abridged(a api.Access) api.Access {
+	a.Hosts = a.Hosts[:min(len(a.Hosts), 1)]
+	a.Initiators = a.Initiators[:min(len(a.Initiators), 1)]
+	a.Users = a.Users[:min(len(a.Users), 1)]
+	a.TLS = a.TLS[:min(len(a.TLS), 1)]
+	return a
+}

@@ -1,0 +1,6 @@
+// Package serveorder defines the orders with which a node has a gateway of the standby site serve a group of attached volumes.
+//
+// The node adds a Request to the gateway's host record in Raft. The gateway finds it in its next poll of the cluster's status, and
+// stores a Reply beside it. The node then removes the order. Every request can be repeated, so neither side keeps any state about
+// orders. They are specified in docs/formats/recovery.md.
+package serveorder

@@ -1,0 +1,47 @@
+package recovery
+
+import (
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/hostconfig"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+)
+
+func showServed(p *output.Printer, f api.Failover) {
+	s := *f.Served
+	p.Line("group %s is served by gateway %s as group %s, from %s", s.Home, s.Gateway, s.Group, pointText(f.Point))
+	if f.Newest.Digest != "" {
+		p.Line("  left out: the points up to %s, which stay at the provider", pointText(f.Newest))
+	}
+	if f.Live == nil || !f.Live.Planned {
+		p.Line("  lost: %s", lossText(f))
+	}
+	showUnreadable(p, f)
+	showServedWarnings(p, s)
+	p.Line("")
+	showHostSteps(p, s.Volumes)
+	render.Advice(p, "", api.Step("to bring the volumes home later, run on this node", s.FailbackCommand()))
+}
+
+func showServedWarnings(p *output.Printer, s api.Served) {
+	for _, text := range s.Warnings {
+		render.Advice(p, "  ", text)
+	}
+}
+
+// showHostSteps prints how each kind of host attaches the volumes.
+func showHostSteps(p *output.Printer, volumes []api.ServedVolume) {
+	if len(volumes) > 0 {
+		p.Line("%s\n", api.ServedHostAdvice)
+	}
+	for _, v := range volumes {
+		p.Line("to attach volume %s:", v.Name)
+		for _, recipe := range hostconfig.AttachVolume(v.Name, v.Volume(), v.Access).Steps {
+			p.Line("  %s", recipe.On)
+			for _, line := range recipe.Lines {
+				p.Line("      %s", line)
+			}
+		}
+		p.Line("")
+	}
+}

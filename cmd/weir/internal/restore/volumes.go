@@ -1,0 +1,112 @@
+package restore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/exit"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
+)
+
+// machineFlags do not apply to attached volumes.
+var machineFlags = []string{"stop", "start", "only", "libvirt", "as", "dir", "disk", "compare-first", "salvage"}
+
+// orVolumes returns the body of the command, which leaves every name to restoreMachine that is not one of attached volumes or of a plan.
+func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		if r.at == "" {
+			return api.Advise(fmt.Errorf("%w: give a time, a point or a snapshot with --at", exit.ErrUsage), "to see the points, run: weir snapshot list")
+		}
+		var forMachine bool
+		err := r.remote.Do(func(d *client.Client) error {
+			st, _ := d.Status(c.Context()) // restoreMachine reports a failure
+			target, err := lookup.Resolve(st, args[0])
+			forMachine = errors.Is(err, api.ErrNotFound) || !target.Group.Attached() || isMachine(c, d, args[0])
+			switch {
+			case forMachine:
+				return nil
+			case err != nil:
+				return err
+			case st.Role == api.RoleProvider:
+				return r.referToGateways(st, target)
+			}
+			return r.revert(c, d, st, args[0], target)
+		})
+		if forMachine {
+			return restoreMachine(c, args)
+		}
+		return err
+	}
+}
+
+// isMachine also finds a machine whose group this gateway does not have, such as the VM of a lost host.
+func isMachine(c *cobra.Command, d *client.Client, name string) bool {
+	m, err := client.Do(c.Context(), d, calls.GetMachineStatus, calls.OfMachine{Machine: name})
+	return err == nil && m.Kind != ""
+}
+
+// referToGateways returns the commands that restore a target. A node may not overwrite the data at a gateway.
+func (r *command) referToGateways(st api.Status, target lookup.Target) error {
+	var steps []string
+	for _, g := range st.Groups {
+		plan, _ := api.PlanOf(st.Plans, g.ID)
+		if g.ID == target.Group.ID || (plan != "" && plan == target.Plan) {
+			command := shell.Join("weir", "restore", cmp.Or(target.Volume, g.Name), "--at", r.at)
+			steps = append(steps, api.Step("run on gateway "+g.Gateway.Name, command))
+		}
+	}
+	if target.Plan != "" {
+		steps = append(steps, api.Step("or, to start the plan from that point at the standby site",
+			shell.Join("weir", "failover", "--plan", target.Plan, "--at", r.at)))
+	}
+	return api.Advise(fmt.Errorf("%w: a restore runs at the gateway that has the data, so nothing was changed", api.ErrUnsupported), "%s", api.Steps(steps...))
+}
+
+// revert puts a volume, or all volumes of a group, back to the point.
+func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name string, target lookup.Target) error {
+	g := target.Group
+	if i := slices.IndexFunc(machineFlags, c.Flags().Changed); i >= 0 {
+		return fmt.Errorf("%w: --%s applies only to protected machines, and hosts attach %s", exit.ErrUsage, machineFlags[i], name)
+	}
+	if target.Volume != "" && g.Called(name) && len(g.Volumes) > 1 {
+		return api.Advise(fmt.Errorf("%w: %q is both a group and one of its volumes, so nothing was changed", api.ErrConflict, name),
+			"write %s, or %s for all volumes of that group", target.Choice(st), g.ID)
+	}
+	point, err := findPoint(c.Context(), d, g.Name, r.at)
+	if err != nil {
+		return err
+	}
+	in := api.RevertRequest{Volume: target.Volume, Point: cmp.Or(point.Name, fmt.Sprint(point.Point.End)), DiscardUnsent: r.request.NoUndo, Yes: r.yes}
+	run := func(dryRun bool) error {
+		in.DryRun = dryRun
+		bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
+		out, err := d.Revert(c.Context(), g.Name, in, bar.Report)
+		bar.Close()
+		if err != nil {
+			return err
+		}
+		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, in, out, st.Now.Local()) })
+	}
+	if r.request.DryRun || r.yes {
+		return run(r.request.DryRun)
+	}
+	if !r.remote.JSON {
+		if err := run(true); err != nil {
+			return err
+		}
+	}
+	if err := r.ask(c); err != nil {
+		return err
+	}
+	return run(false)
+}

@@ -1,0 +1,43 @@
+// Attached volumes are served at the standby site, without and with a plan.
+import { scenario, open, step, sees, accessible, firstLogin, run, facts } from "./lib.mjs";
+
+await scenario(async () => {
+  const page = await open();
+
+  await step("the draft serves data volumes", page, async () => {
+    await firstLogin(page);
+    await page.goto("/plan-editor");
+    if (await page.getByLabel("Power on gw1/esx").inputValue() !== "serve") throw new Error("the draft boots a datastore");
+    await page.getByLabel("Step of gw1/files").selectOption("");
+    await accessible(page, "editor");
+    await page.getByRole("button", { name: "Save plan" }).click();
+    await sees(page, ".cardhead .word.ok", "ready");
+  });
+
+  await step("the plan serves its group", page, async () => {
+    process.kill(facts.home, "SIGKILL");
+    await page.goto("/");
+    await sees(page, "main", "Host gw1 is unreachable");
+    await page.goto("/failover?plan=site&host=gw1");
+    await sees(page, "#review", "will be served at this site");
+    await accessible(page, "review");
+    await page.locator("#failover-confirm").fill("site");
+    await page.getByRole("button", { name: "Fail over", exact: true }).click();
+    await sees(page, "main", "Attach the hosts");
+  });
+
+  await step("its report leads to the steps for hosts", page, async () => {
+    await page.getByRole("link", { name: "Attach the hosts" }).click();
+    await sees(page, "main", "Gateway gw2 serves gw1/esx");
+    await accessible(page, "served");
+  });
+
+  await step("one button serves the other group", page, async () => {
+    await page.getByRole("region", { name: "Serve the volumes of gw1" }).getByLabel("to confirm").fill("gw1");
+    await page.getByRole("button", { name: "Fail over and serve" }).click();
+    await sees(page, "main", "Attach volume share");
+    const uri = await page.getByRole("region", { name: "serves gw1/files" }).locator("pre").first().innerText();
+    const { code, out } = await run("qemu-io", "-f", "raw", uri.trim(), "-c", "write 0 4k").done;
+    if (code !== 0) throw new Error(out);
+  });
+});
