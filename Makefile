@@ -117,6 +117,8 @@ bench: build ## compare performance with nbdkit and qemu-nbd, and count the byte
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
 		link cells pgbench cutover idle-vm idle-packs
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -image-mib 512 -cell ratios -out docs/benchmarks.md first-sync
+	tests/install.sh tests/bench/packages.txt
+	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -out docs/benchmarks.md databases migration
 
 model: build ## retrain the built-in model, and evaluate it; needs root
 	$(GO) run ./tests/record build/writes

@@ -22,6 +22,8 @@
 //	scattered-load  the same changes without a pause: processor time against nbdkit file, rate against plain writes
 //	point-read  reads of a recent snapshot and of its clone, against nbdkit file on the standby disk
 //	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file and QEMU with a mirror: transactions per second, and the lag over time
+//	databases   sysbench on PostgreSQL and MariaDB on a volume: bytes against zstd on the same writes, processor time and lag
+//	migration   the time to move a running database over 20 Mbit/s, against QEMU's mirror through a compressing tunnel
 //	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd
 //	iscsi-alone the iSCSI target alone, against tgtd
 //	start       how long a group takes to open with a full log and a cold cache, and the disk's own throughput
@@ -40,6 +42,9 @@
 //	idle-vm     the processor time and the writes of an idle VM (needs root)
 //	idle-packs  the processor time of an idle node with many packs, against one with none
 //	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40
+//
+// The jobs databases and migration need root and the packages of tests/bench/packages.txt. They run each case once, by default for up
+// to three minutes, and keep their database images in build/bench. Their -cell is a regular expression, and -out keeps the other rows.
 //
 // With -out, each table replaces the text between the markers "<!-- begin JOB -->" and "<!-- end JOB -->" in FILE.
 package main

@@ -19,6 +19,21 @@ import (
 // twoSites is a node and a gateway, each in a process of its own.
 type twoSites struct{ node, gateway *harness.Daemon }
 
+// startAcrossLink starts a node on the other machine of the network. Its admin port cannot be reached from here.
+func startAcrossLink(ctx context.Context, network *harness.Network, spec harness.Spec, addr string) (*harness.Daemon, error) {
+	argv := network.On(secondaryMachine, spec.Binary)
+	spec.Binary = argv[0]
+	spec.Args = append(argv[1:], spec.Args...)
+	d, err := spec.Launch()
+	if err != nil {
+		return nil, err
+	}
+	if err := harness.WaitListening(ctx, addr); err != nil {
+		return nil, errors.Join(fmt.Errorf("%w\n%s", err, d.LogTail()), d.Kill())
+	}
+	return d, nil
+}
+
 // withTwoSites starts a node and a gateway with the given additional flags, calls use, and cleans up.
 func withTwoSites(ctx context.Context, o options, node, gateway []string, use func(*twoSites) error) (err error) {
 	dir, err := os.MkdirTemp(o.tempDir, "weir-bench-")
@@ -34,6 +49,9 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 	if err != nil {
 		return err
 	}
+	if o.network != nil {
+		addr = o.network.Address(secondaryMachine) + ":8481"
+	}
 	start := func(role string, args []string) (*harness.Daemon, error) {
 		data := filepath.Join(dir, role)
 		if role == "provider" && o.nodeDir != "" {
@@ -46,8 +64,12 @@ func withTwoSites(ctx context.Context, o options, node, gateway []string, use fu
 				return nil, err
 			}
 		}
-		return harness.Spec{Binary: o.binary, Data: data, Log: filepath.Join(dir, role+".log"),
-			Args: append([]string{role, "--certs", own, "--admin", "127.0.0.1:0"}, args...)}.Start(ctx)
+		spec := harness.Spec{Binary: o.binary, Data: data, Log: filepath.Join(dir, role+".log"),
+			Args: append([]string{role, "--certs", own, "--admin", "127.0.0.1:0"}, args...)}
+		if role == "provider" && o.network != nil {
+			return startAcrossLink(ctx, o.network, spec, addr)
+		}
+		return spec.Start(ctx)
 	}
 	var s twoSites
 	if s.node, err = start("provider", append(node, "--listen", addr, "--bootstrap")); err != nil {

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -72,7 +70,7 @@ func measureLink(ctx context.Context, o options) (string, error) {
 	if o.out == "" {
 		return table, nil
 	}
-	return table, os.WriteFile(filepath.Join(filepath.Dir(o.out), "images", "link.svg"), linkPlot(results), 0o644)
+	return table, linkPlot(results).draw(o.out, "link")
 }
 
 func linkTables(results []linkResult) string {
@@ -97,33 +95,13 @@ func linkTables(results []linkResult) string {
 	return peers.String() + "\n" + modes.String()
 }
 
-// linkPlot draws two bars for each workload: the bytes of Weir and of patch-from, relative to the changed blocks with zstd.
-func linkPlot(results []linkResult) []byte {
-	const left, top, unit, rowHeight = 180, 50, 400, 40 // unit is the width of 100 %
-	bars := []struct {
-		name, colour string
-		sent         func(linkCost) float64
-	}{
-		{"Weir", "#1f6fb2", func(c linkCost) float64 { return c.full.sent }},
-		{"zstd --patch-from", "#999999", func(c linkCost) float64 { return c.patch }},
+// linkPlot has two bars for each workload: the bytes of Weir and of patch-from, relative to the changed blocks with zstd.
+func linkPlot(results []linkResult) plotPanel {
+	panel := plotPanel{reference: "Changed blocks with zstd", peer: "zstd --patch-from"}
+	for _, r := range results {
+		weir := median(each(r.runs, func(c linkCost) float64 { return c.full.sent / c.blocks }))
+		patch := median(each(r.runs, func(c linkCost) float64 { return c.patch / c.blocks }))
+		panel.rows = append(panel.rows, plotRow{r.name, [2]float64{weir, patch}})
 	}
-	height := top + rowHeight*len(results)
-	svg := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="700" height="%d" font-family="sans-serif" font-size="13">
-<rect width="100%%" height="100%%" fill="white"/>
-<line x1="%[2]d" x2="%[2]d" y1="%d" y2="%[1]d" stroke="black" stroke-dasharray="3"/>
-<text x="%[2]d" y="%[4]d" text-anchor="middle">Changed blocks with zstd</text>
-`, height, left+unit, top-10, top-16)
-	for i, bar := range bars {
-		svg = fmt.Appendf(svg, "<rect x=\"%d\" y=\"22\" width=\"14\" height=\"14\" fill=\"%s\"/><text x=\"%d\" y=\"34\">%s</text>\n", left+80*i, bar.colour, left+80*i+20, bar.name)
-	}
-	for i, r := range results {
-		y := top + rowHeight*i
-		svg = fmt.Appendf(svg, "<text x=\"%d\" y=\"%d\" text-anchor=\"end\">%s</text>\n", left-8, y+20, r.name)
-		for k, bar := range bars {
-			share := median(each(r.runs, func(c linkCost) float64 { return bar.sent(c) / c.blocks }))
-			svg = fmt.Appendf(svg, "<rect x=\"%d\" y=\"%d\" width=\"%.0f\" height=\"14\" fill=\"%s\"/><text x=\"%.0f\" y=\"%d\">%.0f %%</text>\n",
-				left, y+16*k, unit*share, bar.colour, left+unit*share+5, y+16*k+12, 100*share)
-		}
-	}
-	return append(svg, "</svg>\n"...)
+	return panel
 }

@@ -25,6 +25,9 @@ type options struct {
 	binary  string
 	writes  string // write mode of Weir, for the jobs that have a choice
 
+	secondsGiven bool             // -seconds is on the command line
+	network      *harness.Network // if set, the node of withTwoSites runs on its other machine
+
 	scale int // pgbench's scale factor
 
 	logBytes int64 // bytes of log that the job "start" writes
@@ -43,10 +46,11 @@ func main() {
 	flag.IntVar(&o.scale, "scale", 50, "scale factor of the job pgbench; each unit is 15 MB of tables")
 	flag.Int64Var(&o.logBytes, "log-bytes", 4<<30, "size in bytes of the write log with which a group is opened")
 	flag.Int64Var(&o.imageMiB, "image-mib", 2048, "size of the images of first-sync, and of the volume of scattered-load")
-	flag.StringVar(&o.images, "images", "", "directory in which the images of first-sync are kept for the next run")
+	flag.StringVar(&o.images, "images", "", "directory in which the images of first-sync, databases and migration are kept for the next run")
 	flag.DurationVar(&o.idle, "idle", 35*time.Second, "how long the daemons must be idle before first-sync and scattered-load measure their resource use")
 	flag.StringVar(&o.writes, "writes", "stable", "write mode of the jobs cells, first-sync, sustained and pgbench: stable or cached")
 	flag.Parse()
+	flag.Visit(func(f *flag.Flag) { o.secondsGiven = o.secondsGiven || f.Name == "seconds" })
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, o, flag.Args()); err != nil {
@@ -61,7 +65,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
+		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, databases, migration, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -83,6 +87,13 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measurePointRead(ctx, o)
 		case "pgbench":
 			table, err = measurePgbench(ctx, o)
+		case "databases":
+			table, err = databasesJob().run(ctx, o)
+			if err == nil && o.out != "" {
+				err = plotDatabases(o.out, table)
+			}
+		case "migration":
+			table, err = migrationJob().run(ctx, o)
 		case "writes":
 			table, err = measureWrites(ctx, o)
 		case "neighbours":
@@ -178,6 +189,19 @@ func cutSection(text, name string) (head, foot string, err error) {
 		return "", "", fmt.Errorf("no marks for %s", name)
 	}
 	return head + first, last + foot, nil
+}
+
+// readSection returns the text between the marks of name in the file.
+func readSection(path, name string) (string, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	head, foot, err := cutSection(string(b), name)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return string(b[len(head) : len(b)-len(foot)]), nil
 }
 
 // replaceSection puts text between the marks of name in the file.

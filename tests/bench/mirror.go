@@ -31,24 +31,40 @@ type qemuMirror struct {
 // server fails if the replica differs from the source.
 func startMirror(ctx context.Context, o options, dir string) (*server, error) {
 	m := &qemuMirror{source: filepath.Join(dir, "mirror-source.raw"), replica: filepath.Join(dir, "mirror-replica.raw")}
-	uri, err := m.start(ctx, o, filepath.Join(dir, "mirror.qmp"))
+	uri, err := m.start(ctx, o)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start %s: %w", mirrorName, err), stopAll(m.processes))
+		return nil, errors.Join(fmt.Errorf("start %s: %w", mirrorName, err), m.stop())
 	}
 	return &server{name: mirrorName, uri: uri, settle: m.settle, stop: func() error {
-		defer m.monitor.Close()
-		return errors.Join(m.compare(ctx), stopAll(m.processes))
+		return errors.Join(m.compare(ctx), m.stop())
 	}}, nil
 }
 
-func (m *qemuMirror) start(ctx context.Context, o options, socket string) (uri string, err error) {
+func (m *qemuMirror) start(ctx context.Context, o options) (uri string, err error) {
 	if err := errors.Join(createSparse(m.source, o.export), createSparse(m.replica, o.export)); err != nil {
 		return "", err
 	}
-	replicaPort, err := m.serve(ctx, func(port string) []string { return nbdkit(port, "file", m.replica) })
+	replicaPort, err := m.serveReplica(ctx)
 	if err != nil {
 		return "", err
 	}
+	return m.serveSource(ctx, o, replicaPort, "none") // both files are empty, so only new writes need copying
+}
+
+func (m *qemuMirror) stop() error {
+	if m.monitor != nil {
+		m.monitor.Close()
+	}
+	return stopAll(m.processes)
+}
+
+func (m *qemuMirror) serveReplica(ctx context.Context) (port string, err error) {
+	return m.serve(ctx, func(port string) []string { return nbdkit(port, "file", m.replica) })
+}
+
+// serveSource exports the source, and starts the mirror job in QEMU's mode sync.
+func (m *qemuMirror) serveSource(ctx context.Context, o options, replicaPort, sync string) (uri string, err error) {
+	socket := m.source + ".qmp"
 	port, err := m.serve(ctx, func(port string) []string {
 		return []string{"qemu-storage-daemon",
 			"--chardev", "socket,id=qmp,server=on,wait=off,path=" + socket, "--monitor", "chardev=qmp",
@@ -63,11 +79,10 @@ func (m *qemuMirror) start(ctx context.Context, o options, socket string) (uri s
 	if m.monitor, err = qmp.Dial(ctx, socket); err != nil {
 		return "", err
 	}
-	// Both files are empty, so only new writes need copying. With the default granularity, QEMU would copy 64 KiB for each small write.
+	// With the default granularity, QEMU would copy 64 KiB for each small write.
 	err = m.monitor.Run(ctx, "blockdev-mirror", qmp.Args{"job-id": "mirror", "device": "source", "target": "replica",
-		"sync": "none", "copy-mode": "background", "granularity": 4096}, nil)
+		"sync": sync, "copy-mode": "background", "granularity": 4096}, nil)
 	if err != nil {
-		m.monitor.Close()
 		return "", err
 	}
 	return "nbd://" + net.JoinHostPort("127.0.0.1", port) + "/v", nil
@@ -90,23 +105,34 @@ func (m *qemuMirror) serve(ctx context.Context, argv func(port string) []string)
 // settle waits until the mirror has caught up. It then syncs the replica, which QEMU does not do, so that its dirty pages do not slow
 // down the next run.
 func (m *qemuMirror) settle(ctx context.Context) error {
+	if err := m.await(ctx, func(job mirrorJob) bool { return job.Ready && job.Offset == job.Len }); err != nil {
+		return err
+	}
+	_, err := harness.Run(ctx, "sync", m.replica)
+	return err
+}
+
+// mirrorJob is QEMU's report of the job's progress.
+type mirrorJob struct {
+	Ready       bool
+	Offset, Len int64
+}
+
+// await polls the job until it has reached a state. The monitor remains usable after ctx has ended.
+func (m *qemuMirror) await(ctx context.Context, reached func(mirrorJob) bool) error {
 	for {
 		if err := sleep(ctx, mirrorPoll); err != nil {
 			return err
 		}
-		var jobs []struct {
-			Ready       bool
-			Offset, Len int64
-		}
-		if err := m.monitor.Run(ctx, "query-block-jobs", nil, &jobs); err != nil {
+		var jobs []mirrorJob
+		if err := m.monitor.Run(context.WithoutCancel(ctx), "query-block-jobs", nil, &jobs); err != nil {
 			return err
 		}
 		if len(jobs) != 1 {
 			return errors.New("QEMU's mirror job has failed")
 		}
-		if jobs[0].Ready && jobs[0].Offset == jobs[0].Len {
-			_, err := harness.Run(ctx, "sync", m.replica)
-			return err
+		if reached(jobs[0]) {
+			return nil
 		}
 	}
 }

@@ -52,7 +52,7 @@ func inNetwork(ctx context.Context, o options, job string, measure func(context.
 	}
 	defer func() { err = errors.Join(err, network.Close()) }()
 	cmd := exec.CommandContext(ctx, "ip", "netns", "exec", network.Hub(), self,
-		fmt.Sprint("-seconds=", o.seconds), fmt.Sprint("-rounds=", o.rounds), "-cell="+o.cells, job)
+		fmt.Sprint("-seconds=", o.seconds), fmt.Sprint("-rounds=", o.rounds), "-cell="+o.cells, "-images="+o.images, job)
 	cmd.Env = append(os.Environ(), harness.HubVariable+"="+network.Prefix(), "WEIR_BINARY="+o.binary)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Stderr = os.Stderr

@@ -172,11 +172,20 @@ type postgres struct {
 	socket string // directory of its socket and log
 }
 
-// withPostgres creates a file system on the export, and a server with pgbench's tables in it. It calls use, and cleans up.
-func withPostgres(ctx context.Context, o options, uri string, use func(postgres) error) (err error) {
+// postgresPrograms returns the directory of the newest installed version.
+func postgresPrograms() (string, error) {
 	versions, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
 	if len(versions) == 0 {
-		return errors.New("PostgreSQL is not installed; install the package postgresql")
+		return "", errors.New("PostgreSQL is not installed; install the package postgresql")
+	}
+	return slices.Max(versions), nil
+}
+
+// withPostgres creates a file system on the export, and a server with pgbench's tables in it. It calls use, and cleans up.
+func withPostgres(ctx context.Context, o options, uri string, use func(postgres) error) (err error) {
+	bin, err := postgresPrograms()
+	if err != nil {
+		return err
 	}
 	m, err := harness.Attach(ctx, uri)
 	if err != nil {
@@ -186,7 +195,7 @@ func withPostgres(ctx context.Context, o options, uri string, use func(postgres)
 	if err := m.Format(ctx); err != nil {
 		return err
 	}
-	db, data := postgres{bin: slices.Max(versions)}, filepath.Join(m.Dir, "data")
+	db, data := postgres{bin: bin}, filepath.Join(m.Dir, "data")
 	if db.socket, err = os.MkdirTemp("", "weir-pg-"); err != nil {
 		return err
 	}
@@ -218,8 +227,12 @@ func withPostgres(ctx context.Context, o options, uri string, use func(postgres)
 
 // run runs one of PostgreSQL's programs as the user postgres.
 func (db postgres) run(ctx context.Context, program string, args ...string) (string, error) {
-	return harness.Run(ctx, append([]string{"setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups",
-		"env", "--chdir=/", "HOME=" + db.socket, "PGHOST=" + db.socket, filepath.Join(db.bin, program)}, args...)...)
+	return harness.Run(ctx, db.command(program, args...)...)
+}
+
+func (db postgres) command(program string, args ...string) []string {
+	return append([]string{"setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups",
+		"env", "--chdir=/", "HOME=" + db.socket, "PGHOST=" + db.socket, filepath.Join(db.bin, program)}, args...)
 }
 
 var progressLine = regexp.MustCompile(`(?m)^progress: [0-9.]+ s, ([0-9.]+) tps`)

@@ -23,8 +23,8 @@ type Mount struct {
 	loop   string
 }
 
-// Attach exposes the export at uri as a block device without mounting it.
-func Attach(ctx context.Context, uri string) (*Mount, error) {
+// Attach exposes the export at uri as a block device without mounting it. The options are for nbdfuse.
+func Attach(ctx context.Context, uri string, options ...string) (*Mount, error) {
 	work, err := os.MkdirTemp("", "weir-mount-")
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func Attach(ctx context.Context, uri string) (*Mount, error) {
 	}
 	file := filepath.Join(work, "fuse", "disk")
 	var stderr bytes.Buffer
-	m.fuse = exec.Command("nbdfuse", file, uri)
+	m.fuse = exec.Command("nbdfuse", append(options, file, uri)...)
 	m.fuse.Stderr = &stderr
 	if err := m.fuse.Start(); err != nil {
 		return nil, err

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weirstor/weir/tests/harness"
+)
+
+// databaseSeconds is the default of -seconds for a databaseJob.
+const databaseSeconds = 180
+
+// databaseJob is a table whose rows take minutes each, and are therefore measured once. For such a job, -cell is a regular expression,
+// and the file of -out keeps the rows that were not selected. The job runs in a network of its own, and needs root.
+type databaseJob struct {
+	name    string
+	columns []string
+	rows    []databaseRow
+}
+
+type databaseRow struct {
+	name     string
+	released bool // it measures comparedRelease
+	measure  func(ctx context.Context, o options, dir string) (figures []string, err error)
+}
+
+func (j databaseJob) run(ctx context.Context, o options) (string, error) {
+	o, err := withDatabaseDefaults(o)
+	if err != nil {
+		return "", err
+	}
+	pattern, err := regexp.Compile(o.cells)
+	if err != nil {
+		return "", fmt.Errorf("-cell: %w", err)
+	}
+	selected := slices.DeleteFunc(slices.Clone(j.rows), func(r databaseRow) bool { return !pattern.MatchString(r.name) })
+	if len(selected) == 0 {
+		return "", fmt.Errorf("no case matches %q", o.cells)
+	}
+	var release string
+	if slices.ContainsFunc(selected, func(r databaseRow) bool { return r.released }) {
+		all := harness.Releases()
+		i := slices.IndexFunc(all, func(r harness.Release) bool { return r.Version == comparedRelease })
+		if release, err = all[i].Build(ctx, os.Stderr); err != nil { // the job's own network cannot download modules
+			return "", err
+		}
+	}
+	table, err := inNetwork(ctx, o, j.name, func(ctx context.Context, o options, network *harness.Network) (string, error) {
+		o.network = network
+		return j.measure(ctx, o, selected, release)
+	})
+	if err != nil || o.out == "" {
+		return table, err
+	}
+	earlier, err := readSection(o.out, j.name)
+	rows := tableRows(earlier)
+	maps.Copy(rows, tableRows(table))
+	return j.table(rows), err
+}
+
+// withDatabaseDefaults checks that the programs are installed, and sets the defaults of -seconds and -images.
+func withDatabaseDefaults(o options) (options, error) {
+	for _, program := range []string{"sysbench", "mariadbd"} {
+		if _, err := exec.LookPath(program); err != nil {
+			return o, fmt.Errorf("%w; to install it, run: tests/install.sh tests/bench/packages.txt", err)
+		}
+	}
+	if !o.secondsGiven {
+		o.seconds = databaseSeconds
+	}
+	if o.images == "" {
+		root, err := harness.Root()
+		if err != nil {
+			return o, err
+		}
+		o.images = filepath.Join(root, "build", "bench")
+	}
+	return o, os.MkdirAll(o.images, 0o755)
+}
+
+func (j databaseJob) measure(ctx context.Context, o options, selected []databaseRow, release string) (string, error) {
+	rows := map[string][]string{}
+	for _, r := range selected {
+		o := o
+		if r.released {
+			o.binary = release
+		}
+		err := withTempDir("", func(dir string) error {
+			figures, err := r.measure(ctx, o, dir)
+			rows[r.name] = append([]string{r.name}, figures...)
+			return err
+		})
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", r.name, err)
+		}
+		fmt.Fprintln(os.Stderr, strings.Join(rows[r.name], " | "))
+	}
+	return j.table(rows), nil
+}
+
+func (j databaseJob) table(rows map[string][]string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench %s`, one run of each case, %s\n\n", j.name, machine())
+	row(&b, j.columns)
+	b.WriteString("|---" + strings.Repeat("|---:", len(j.columns)-1) + "|\n")
+	for _, r := range j.rows {
+		if len(rows[r.name]) == len(j.columns) {
+			row(&b, rows[r.name])
+		}
+	}
+	return b.String()
+}
+
+// tableRows returns the cells of each row of a Markdown table, by its first cell.
+func tableRows(text string) map[string][]string {
+	rows := map[string][]string{}
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "| ") {
+			cells := strings.Split(strings.Trim(line, "| \n"), " | ")
+			rows[cells[0]] = cells
+		}
+	}
+	return rows
+}
+
+// withSlowLink has the kernel limit the link between the sites during work. Weir is not told the rate.
+func withSlowLink(ctx context.Context, o options, kbit int, work func(context.Context) error) error {
+	if err := o.network.Throttle(ctx, secondaryMachine, kbit); err != nil {
+		return err
+	}
+	return errors.Join(work(ctx), o.network.Unthrottle(ctx, secondaryMachine))
+}

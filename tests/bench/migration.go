@@ -1,0 +1,181 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/tests/harness"
+)
+
+const (
+	migrationKbit        = 20_000
+	migrationVolumeBytes = 4 << 30
+)
+
+// migrationJob moves a database over a slow link while sysbench runs. The clock starts with the first copy. As soon as the tool reports
+// that the destination has caught up, or after -seconds, the database is shut down and the rest is sent. That is the downtime.
+func migrationJob() databaseJob {
+	job := databaseJob{name: "migration", columns: []string{"case", "transactions a second", "ready for the cutover after, s",
+		"downtime, s", "in all, s", "link, MiB"}}
+	for _, engine := range databaseEngines {
+		m := databaseMigration{databaseImage{engine, sysbenchRows, migrationVolumeBytes}}
+		job.rows = append(job.rows,
+			databaseRow{name: engine.name + ", Weir", measure: m.withWeir},
+			databaseRow{name: engine.name + ", " + mirrorName + " with zstd", measure: m.withMirror})
+	}
+	return job
+}
+
+type databaseMigration struct{ image databaseImage }
+
+// migrationTool has the steps that differ between Weir and its peer.
+type migrationTool struct {
+	start                        func(context.Context) (uri string, err error)
+	awaitReady, cutOver, compare func(context.Context) error
+}
+
+func (m databaseMigration) withWeir(ctx context.Context, o options, dir string) (figures []string, err error) {
+	err = withDatabaseSites(ctx, o, m.image, dir, func(s databaseSites) error {
+		figures, err = m.measure(ctx, o, migrationTool{
+			start:      func(ctx context.Context) (string, error) { return uriOf(s.gateway), s.protect(ctx) },
+			awaitReady: func(ctx context.Context) error { return s.weir(ctx, "migrate", "start", "--wait") },
+			cutOver: func(ctx context.Context) error {
+				if err := s.weir(ctx, "wait", "v", "--timeout", "1h"); err != nil {
+					return err
+				}
+				return s.weir(ctx, "migrate", "cutover")
+			},
+			compare: s.compare,
+		})
+		return err
+	})
+	return figures, err
+}
+
+func (m databaseMigration) withMirror(ctx context.Context, o options, dir string) (figures []string, err error) {
+	mirror := &qemuMirror{source: filepath.Join(dir, "source.raw"), replica: filepath.Join(dir, "replica.raw")}
+	if err := errors.Join(m.image.copyTo(ctx, o, mirror.source), createSparse(mirror.replica, m.image.size)); err != nil {
+		return nil, err
+	}
+	stopTunnel := func() {}
+	defer func() {
+		err = errors.Join(err, mirror.stop())
+		stopTunnel()
+	}()
+	replicaPort, err := mirror.serveReplica(ctx)
+	if err != nil {
+		return nil, err
+	}
+	port, stop, err := startTunnel(o.network, "127.0.0.1:"+replicaPort)
+	if err != nil {
+		return nil, err
+	}
+	stopTunnel = stop
+	return m.measure(ctx, o, migrationTool{
+		start: func(ctx context.Context) (string, error) { return mirror.serveSource(ctx, o, port, "full") },
+		awaitReady: func(ctx context.Context) error {
+			return mirror.await(ctx, func(job mirrorJob) bool { return job.Ready })
+		},
+		cutOver: mirror.settle,
+		compare: mirror.compare,
+	})
+}
+
+// startTunnel returns a local port that leads to the server across the link, where the client's bytes are compressed.
+func startTunnel(network *harness.Network, server string) (port string, stop func(), err error) {
+	far, err := network.Listen(secondaryMachine, network.Address(secondaryMachine)+":0")
+	if err != nil {
+		return "", nil, err
+	}
+	near, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", nil, errors.Join(err, far.Close())
+	}
+	stopFar := startRelay(far, server, decompressStream)
+	stopNear := startRelay(near, far.Addr().String(), compressStream)
+	return fmt.Sprint(near.Addr().(*net.TCPAddr).Port), func() {
+		stopNear()
+		stopFar()
+	}, nil
+}
+
+func (m databaseMigration) measure(ctx context.Context, o options, tool migrationTool) ([]string, error) {
+	before, err := bytesOnLink(ctx, o.network)
+	if err != nil {
+		return nil, err
+	}
+	var t migrationTimes
+	err = withSlowLink(ctx, o, migrationKbit, func(ctx context.Context) (err error) {
+		t, err = m.migrate(ctx, tool, time.Duration(o.seconds)*time.Second)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	after, err := bytesOnLink(ctx, o.network)
+	if err != nil {
+		return nil, err
+	}
+	ready := fmt.Sprintf("%.0f", t.shutdown.Seconds())
+	if t.forced {
+		ready = "not within " + ready
+	}
+	return []string{
+		fmt.Sprintf("%.0f", t.rate),
+		ready,
+		fmt.Sprintf("%.1f", (t.done - t.shutdown).Seconds()),
+		fmt.Sprintf("%.0f", t.done.Seconds()),
+		fmt.Sprint((after - before) >> 20),
+	}, tool.compare(ctx)
+}
+
+type migrationTimes struct {
+	rate           float64       // transactions a second
+	shutdown, done time.Duration // since the start
+	forced         bool          // the tool was not ready at the shutdown
+}
+
+func (m databaseMigration) migrate(ctx context.Context, tool migrationTool, limit time.Duration) (t migrationTimes, err error) {
+	began := time.Now()
+	uri, err := tool.start(ctx)
+	if err != nil {
+		return t, err
+	}
+	awaitReady := func(ctx context.Context) error {
+		ctx, cancel := context.WithDeadline(ctx, began.Add(limit))
+		defer cancel()
+		err := tool.awaitReady(ctx)
+		t.shutdown = time.Since(began)
+		t.forced = t.shutdown >= limit
+		if t.forced {
+			return nil
+		}
+		return err
+	}
+	err = m.image.attach(ctx, uri, func(db runningDatabase) (err error) {
+		t.rate, err = db.load(ctx, sysbenchRate, awaitReady)
+		return err
+	})
+	if err != nil {
+		return t, err
+	}
+	err = tool.cutOver(ctx)
+	t.done = time.Since(began)
+	return t, err
+}
+
+// bytesOnLink returns the kernel's count of the bytes that have crossed the link in both directions.
+func bytesOnLink(ctx context.Context, network *harness.Network) (int64, error) {
+	const counters = "/sys/class/net/eth0/statistics/"
+	out, err := harness.Run(ctx, network.On(secondaryMachine, "cat", counters+"rx_bytes", counters+"tx_bytes")...)
+	if err != nil {
+		return 0, err
+	}
+	var received, sent int64
+	_, err = fmt.Sscan(out, &received, &sent)
+	return received + sent, err
+}
