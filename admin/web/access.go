@@ -12,14 +12,14 @@ const accessEvery = 3 * time.Second // refresh interval for one viewer
 
 // accessView describes who may attach a volume.
 type accessView struct {
-	Problem  string // why the rules are not known
-	Open     bool   // everybody may attach
-	Exposed  string // a warning if remote machines may attach without authentication
-	Restrict string // the command that restricts access
-	ReadOnly bool
-	Sharing  bool
-	Rules    []string
-	Shut     []string // protocols that admit nobody
+	Problem   string // why the rules are not known
+	Open      bool   // everybody may attach
+	Exposed   string // a warning if remote machines may attach without authentication
+	Restrict  string // the command that restricts access
+	ReadOnly  bool
+	Sharing   bool
+	Rules     []string
+	Protocols []api.ProtocolAccess
 }
 
 func accessOf(ctx context.Context, v *visit, volume string) accessView {
@@ -27,17 +27,11 @@ func accessOf(ctx context.Context, v *visit, volume string) accessView {
 	if err != nil {
 		return accessView{Problem: err.Error()}
 	}
-	out := accessView{ReadOnly: a.ReadOnly, Sharing: a.Sharing, Rules: rulesOf(a)}
+	out := accessView{ReadOnly: a.ReadOnly, Sharing: a.Sharing, Rules: rulesOf(a), Protocols: a.Protocols}
 	out.Open = len(out.Rules) == 0
 	out.Exposed, out.Restrict = api.Exposure(volume, a, v.status.Addresses)
-	if out.Open || a.LocalOnly || len(a.Hosts) > 0 {
-		return out
-	}
-	if len(a.TLS) == 0 {
-		out.Shut = append(out.Shut, "NBD")
-	}
-	if len(a.Initiators)+len(a.Users) == 0 {
-		out.Shut = append(out.Shut, "iSCSI")
+	if a.Warning != "" {
+		out.Exposed, out.Restrict = a.Warning, api.RequireAuthCommand(volume)
 	}
 	return out
 }

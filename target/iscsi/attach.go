@@ -46,8 +46,8 @@ type Attachment interface {
 // EndObserver is an Attachment that needs to know whether its initiator may log in again with cached data.
 type EndObserver interface {
 	// Ending is called before Detach. loggedOut is false for a logout that the target has requested, after which initiators reconnect.
-	// transferred reports whether the session has read or written the device.
-	Ending(loggedOut, transferred bool)
+	// transferred reports whether the session has read or written the device, and wrote whether it has written.
+	Ending(loggedOut, transferred, wrote bool)
 }
 
 // Denial describes a login that an Access has refused.
@@ -91,7 +91,7 @@ func (c *conn) machine() Machine { return Machine{Peer: c.nc.RemoteAddr(), Alias
 // detach releases the attachment of c. The device must have finished all of c's commands.
 func (c *conn) detach() {
 	if o, ok := c.attached.(EndObserver); ok {
-		o.Ending(c.logoutResponse != nil && !c.srv.closing(), c.stats.transferred.Load())
+		o.Ending(c.logoutResponse != nil && !c.srv.closing(), c.stats.transferred.Load(), c.stats.written.Load() > 0)
 	}
 	if c.attached != nil {
 		c.attached.Detach()

@@ -43,8 +43,8 @@ type Attachment interface {
 // EndObserver is an Attachment that needs to know whether its client may reconnect with cached data.
 type EndObserver interface {
 	// Ending is called before Detach, unless the transmission phase never began. loggedOut reports whether the client has sent
-	// NBD_CMD_DISC, and transferred whether it has read or written the device.
-	Ending(loggedOut, transferred bool)
+	// NBD_CMD_DISC, transferred whether it has read or written the device, and wrote whether it has written.
+	Ending(loggedOut, transferred, wrote bool)
 }
 
 // connCloser lets another goroutine close a connection, whichever phase the connection is in.

@@ -248,7 +248,8 @@ func (s *Server) transmit(h *handshake, t *negotiated, early []byte, log *slog.L
 	h.leash.hold(nil)
 	s.removeSession(c)
 	if o, ok := t.attachment.(EndObserver); ok {
-		o.Ending(c.goodbye.Load(), c.stats.read.Load()+c.stats.written.Load() > 0)
+		wrote := c.stats.written.Load() > 0
+		o.Ending(c.goodbye.Load(), wrote || c.stats.read.Load() > 0, wrote)
 	}
 	_ = tr.Close()
 	if err != nil {

@@ -170,6 +170,12 @@ func setAccess(at, name string) command {
 	})
 }
 
+func forgetHosts(at, name string) command {
+	return plain(at, "session forget "+name, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(client.Do(ctx, d, calls.ForgetHosts, api.ForgetHostsRequest{Volume: name}))
+	})
+}
+
 func revert(at, group string, in api.RevertRequest) command {
 	line := fmt.Sprintf("volume revert %s/%s@%s", group, cmp.Or(in.Volume, "VOLUME"), in.Point) + option(in.Volume == "", "--all-volumes") +
 		option(in.Yes, "--yes") + option(in.DiscardUnsent, "--discard-unsent")

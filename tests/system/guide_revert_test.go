@@ -51,7 +51,7 @@ func TestGuideRevert(t *testing.T) {
 	}
 	host := dialNBD(t, d, "web")
 	page.Aside("gw$ weir volume revert web@14:00", 5,
-		"weir: conflict: volume web is attached by … (session 3) (unmount and detach it there, or shut that machine down; …)")
+		"weir: conflict: volume web is attached by … (session 3) (unmount and detach it there, or shut that host down)")
 	_ = host.Close()
 	shows("bad.img", 7)
 

@@ -34,7 +34,8 @@ func (t *Table) rulesLostLocked(volume ident.UUID) bool {
 // RulesLostText explains the effect of CloseUntilSet in one line.
 func RulesLostText(volume string) string {
 	return fmt.Sprintf("volume %s is closed to other computers and users, because the provider does not have its access rules; "+
-		"enter them with: weir volume access set %s; or open it to every host with: weir volume access clear %[2]s", volume, shell.Word(volume))
+		"enter them with: weir volume access set %s --host ADDRESS; or open it to every host with: weir volume access clear %[2]s",
+		volume, shell.Word(volume))
 }
 
 // Export returns a volume's rules for the nodes. known is false while CloseUntilSet is in effect.
@@ -64,7 +65,8 @@ func (t *Table) adopt(group, self ident.UUID, volumes []Volume) (cut []uint64, e
 	defer t.mu.Unlock()
 	news := make(map[ident.UUID]record)
 	for _, v := range volumes {
-		old, r := t.mu.records[v.ID], v.Rules.clone()
+		old := t.mu.records[v.ID]
+		r := v.Rules.clone()
 		from := origin{group, v.Author, r.Revision}
 		ownEarlier := v.Author == self && r.Revision <= old.rules.Revision
 		if r.Revision == 0 || ownEarlier || old.from == from {

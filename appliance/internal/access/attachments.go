@@ -37,6 +37,7 @@ type attachment struct {
 
 	sessions int
 	unused   bool // the host has not read or written yet, so it has nothing cached
+	orderly  bool // no session with cached data has been lost, or the host has logged out since
 }
 
 func (a *attachment) describe() api.AttachedHost {
@@ -67,7 +68,9 @@ type attachments struct {
 // is shared. warn receives a message for the operator if the file is damaged or cannot be written.
 func (t *Table) KeepAttachments(file recordfile.File, warn func(text string)) error {
 	a := &t.attachments
-	a.files, a.file, a.warn = t.files, file, warn
+	a.files = t.files
+	a.file = file
+	a.warn = warn
 	var stored attachmentsJSON
 	b, err := file.Load(t.files, warn)
 	switch {
@@ -103,8 +106,9 @@ func (a *attachments) begin(p *Session) {
 	if old := a.disconnectedLocked(p.Volume); len(old) >= disconnectedMax {
 		a.removeLocked(p.Volume, func(x attachment) bool { return x.hostKey == old[0].hostKey })
 	}
-	added := attachment{hostKey: p.host, Volume: p.Name, Remote: p.Client.Remote, Since: p.Since, sessions: 1, unused: true}
-	a.volumes[p.Volume], a.dirty = append(a.volumes[p.Volume], added), true
+	added := attachment{hostKey: p.host, Volume: p.Name, Remote: p.Client.Remote, Since: p.Since, sessions: 1, unused: true, orderly: true}
+	a.volumes[p.Volume] = append(a.volumes[p.Volume], added)
+	a.dirty = true
 }
 
 // end removes the host of a session, if that was its last one and it cannot return with cached data.
@@ -114,7 +118,15 @@ func (a *attachments) end(p *Session) {
 	host := &a.volumes[p.Volume][a.indexLocked(p)]
 	host.sessions--
 	host.unused = host.unused && !p.transferred
-	if p.loggedOut || host.unused {
+	// Several NBD programs can share an address. One that has only read need not be the one that lost its connection.
+	speaksForHost := p.host.Protocol == ISCSI || p.host.Process.PID != 0 || p.wrote
+	switch {
+	case !p.loggedOut:
+		host.orderly = host.unused
+	case speaksForHost:
+		host.orderly = true
+	}
+	if host.orderly {
 		a.removeLocked(p.Volume, func(x attachment) bool { return x.hostKey == p.host })
 	}
 }
@@ -124,7 +136,8 @@ func (a *attachments) removeLocked(volume ident.UUID, matches func(attachment) b
 	var kept []attachment
 	for _, x := range a.volumes[volume] {
 		if x.sessions == 0 && matches(x) {
-			removed, a.dirty = append(removed, x.describe()), true
+			removed = append(removed, x.describe())
+			a.dirty = true
 		} else {
 			kept = append(kept, x)
 		}

@@ -26,7 +26,7 @@ func TestCopiesAtANode(t *testing.T) {
 	}
 	send := func(what string, group, gateway ident.UUID, r Rules, wantErr error, want string) {
 		t.Helper()
-		_, err := node().Copy(t.Context(), group, gateway, []Volume{{volume, "v", r}})
+		_, err := node().Copy(t.Context(), group, gateway, []Volume{{ID: volume, Name: "v", Rules: r}})
 		if got := node().Rules(key); !errors.Is(err, wantErr) || len(got.Hosts) != 1 || got.Hosts[0].Name != want || got.Sharing {
 			t.Fatalf("%s: %+v, %v; want %s", what, got, err, want)
 		}
@@ -71,7 +71,7 @@ func TestNewMachinesDoNotRewriteTheRules(t *testing.T) {
 		}
 		var group ident.UUID
 		send := func(volume byte, r Rules) {
-			_, err := table.Copy(t.Context(), group, ident.UUID{1}, []Volume{{ident.UUID{volume}, "v", r}})
+			_, err := table.Copy(t.Context(), group, ident.UUID{1}, []Volume{{ID: ident.UUID{volume}, Name: "v", Rules: r}})
 			must(err)
 		}
 		for range machines {

@@ -26,7 +26,7 @@ func (t *Table) LocalOnly(volume ident.UUID) bool {
 
 func (t *Table) localOnlyLocked(volume ident.UUID) bool {
 	r := t.rulesLocked(volume)
-	return t.mu.closedByDefault[volume] && r.open() || t.rulesLostLocked(volume)
+	return (t.mu.closedByDefault[volume] && r.open()) || t.rulesLostLocked(volume)
 }
 
 // trusted relies on the mode of a Unix socket, which admits only its owner and its group.

@@ -19,9 +19,20 @@ type process struct {
 	Start    string `json:"start,omitempty"` // in clock ticks since the boot; empty if /proc hides the process
 }
 
-// relays are the prefixes of the names of programs that connect for the kernel or for another client, whose cache outlives them.
-var relays = []string{"iscsid", "iscsistart", "nbd-client", "qemu-nbd", "qemu-storage", "nbdkit", "ssh", "stunnel", "socat", "nc",
-	"haproxy", "nginx", "docker-proxy", "systemd", "passt", "pasta", "slirp"}
+// The prefixes of the names of programs that keep their cache themselves, and of those that connect for the kernel or another client.
+var (
+	cacheOwners = []string{"qemu-system", "qemu-kvm", "kvm", "qemu-io", "qemu-img", "nbdcopy", "nbdinfo", "nbddump", "fio", "iscsi-"}
+	relays      = []string{"nbd-client", "weir", "qemu-nbd", "qemu-storage", "nbdkit", "ssh", "stunnel", "socat", "nc", "haproxy", "nginx", "systemd"}
+)
+
+// ownsCache reports whether the cache of c ends with its program. Over TCP, any unknown program may be a proxy.
+func ownsCache(c Client, program string) bool {
+	matches := func(prefix string) bool { return strings.HasPrefix(program, prefix) }
+	if c.Process > 0 {
+		return !slices.ContainsFunc(relays, matches)
+	}
+	return slices.ContainsFunc(cacheOwners, matches)
+}
 
 // thisBoot returns the fields that all running processes share.
 var thisBoot = sync.OnceValue(func() process {
@@ -39,7 +50,7 @@ func processOf(c Client) process {
 		return process{}
 	}
 	stat := statOf(p.PID)
-	if slices.ContainsFunc(relays, func(prefix string) bool { return strings.HasPrefix(stat.name, prefix) }) {
+	if !ownsCache(c, stat.name) {
 		return process{}
 	}
 	p.Start = stat.start

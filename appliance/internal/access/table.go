@@ -73,16 +73,16 @@ type Session struct {
 	cut    func(error)
 	secret Secret // the secret with which its user authenticated
 
-	host                   hostKey
-	loggedOut, transferred bool // see Ending
+	host                          hostKey
+	loggedOut, transferred, wrote bool // see Ending
 }
 
 // onVolume reports whether the client has attached the volume itself, and not a point or a clone.
 func (p *Session) onVolume() bool { return p.Name == base(p.Name) }
 
 // Ending implements the EndObserver of both frontends.
-func (p *Session) Ending(loggedOut, transferred bool) {
-	p.loggedOut, p.transferred = loggedOut, transferred
+func (p *Session) Ending(loggedOut, transferred, wrote bool) {
+	p.loggedOut, p.transferred, p.wrote = loggedOut, transferred, wrote
 }
 
 // ReadOnly reports whether the client may only read.
@@ -114,8 +114,10 @@ func openTable(files durable.Files, dir string, read func(recordfile.File) ([]by
 	t := &Table{files: files, dir: dir, key: key, write: write, leave: detachTimeout}
 	t.mu.records, t.mu.closedByDefault = make(map[ident.UUID]record), make(map[ident.UUID]bool)
 	t.mu.closed, t.mu.sessions = make(map[ident.UUID]string), make(map[uint64]*Session)
-	t.mu.reserved, t.mu.withheld = make(map[ident.UUID]string), make(map[ident.UUID]bool)
-	t.mu.rulesLost, t.attachments.volumes = make(map[ident.UUID]bool), make(map[ident.UUID][]attachment)
+	t.mu.reserved = make(map[ident.UUID]string)
+	t.mu.withheld = make(map[ident.UUID]bool)
+	t.mu.rulesLost = make(map[ident.UUID]bool)
+	t.attachments.volumes = make(map[ident.UUID][]attachment)
 	t.mu.changed = make(chan struct{})
 	t.mu.inRulesFile, t.mu.ofGroup = make(map[ident.UUID]bool), make(map[ident.UUID]map[ident.UUID]bool)
 	t.addRulesLocked(records)

@@ -110,7 +110,9 @@ func (t cloneTargets) Target(iqn string) (target.Device, iscsi.TargetInfo, error
 func (t cloneTargets) List() []iscsi.TargetInfo {
 	var out []iscsi.TargetInfo
 	for _, d := range t.exports.clones.CloneDevices() {
-		out = append(out, t.info(d))
+		info := t.info(d)
+		info.Access = listedAccess(t.access, info.Owner)
+		out = append(out, info)
 	}
 	return out
 }

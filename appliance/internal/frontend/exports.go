@@ -3,6 +3,7 @@ package frontend
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"sync"
 	"weak"
@@ -166,12 +167,20 @@ func (t *targets) List() []iscsi.TargetInfo {
 	for _, v := range t.devices.groups.Volumes() {
 		id := v.ID().UUID
 		out = append(out, iscsi.TargetInfo{IQN: targetname.IQN(v.Name(), id), Alias: v.Name(), ID: id, Owner: id,
-			Access: iscsiAccess(t.access.Rules(id))})
+			Access: listedAccess(t.access, id)})
 	}
 	for _, d := range t.devices.clones.CloneDevices() {
 		owner := ownerOf(d)
 		out = append(out, iscsi.TargetInfo{IQN: targetname.IQN(d.Name(), owner), Alias: d.Name(), ID: d.ID(), Owner: owner,
-			Access: iscsiAccess(t.access.Rules(owner))})
+			Access: listedAccess(t.access, owner)})
 	}
 	return out
+}
+
+// listedAccess returns who may discover a target. A volume that is closed to other computers is hidden from them.
+func listedAccess(table *access.Table, volume ident.UUID) iscsi.Access {
+	if table.LocalOnly(volume) {
+		return iscsi.Access{Hosts: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}}
+	}
+	return iscsiAccess(table.Rules(volume))
 }

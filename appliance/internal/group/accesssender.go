@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -26,16 +27,43 @@ import (
 const (
 	accessAgain = 10 * time.Minute // resend interval, because a node's directory may have been restored unnoticed
 	accessRetry = 10 * time.Second // retry interval after a failure
+
+	commitPatience = time.Second
 )
 
-// accessSender sends the access rules of a group's volumes to the cluster's nodes. A node needs them for its clones, especially when
-// the gateway is lost. The rules do not go through Raft, because its log would retain every secret forever.
+// accessSender sends the access rules and the other settings of a group to the cluster's nodes. A node needs the rules for its clones,
+// and passes everything on to the group's next gateway. They do not go through Raft, because its log would retain every secret forever.
 type accessSender struct {
 	g     *Group
 	aside atomic.Uint64 // counts the sends outside Sync
 
-	mu   sync.Mutex            // held throughout Sync, so that older rules cannot overtake newer ones
-	sent map[string]sentAccess // by node ID
+	syncing chan struct{}         // holds a value throughout Sync, so that older rules cannot overtake newer ones
+	sent    map[string]sentAccess // by node ID; guarded by syncing
+	awaited uint64                // the version for which a commit has waited; used only by the shipper
+
+	mu     sync.Mutex
+	source settingsSource // of latest
+	latest outgoing
+}
+
+func newAccessSender(g *Group) *accessSender {
+	return &accessSender{g: g, syncing: make(chan struct{}, 1)}
+}
+
+// settingsSource changes whenever the settings may have changed, and is cheap to obtain.
+type settingsSource struct {
+	rules  uint64 // a hash of the volumes and their revisions
+	term   uint64
+	record *Record
+	file   *GatewayFile
+}
+
+// outgoing is one version of what the nodes should have.
+type outgoing struct {
+	volumes  []access.Volume
+	settings groupSettings
+	term     uint64 // 0 if the gateway no longer writes to the group, and sends only the rules
+	version  uint64
 }
 
 // sentAccess records the latest attempt to send the rules to one node.
@@ -45,21 +73,22 @@ type sentAccess struct {
 	failed  bool
 }
 
-// current returns the rules of all volumes that the group's points may contain, and a version that changes when they must be sent
-// again.
-func (r *accessSender) current() (volumes []access.Volume, version uint64) {
+// rules returns the known rules of all volumes that the group's points may contain, and a hash that changes when they must be sent again.
+func (r *accessSender) rules() (volumes []access.Volume, hash uint64) {
+	table := r.g.Shared.Access
 	present := make(map[ident.UUID]bool)
 	for _, v := range r.g.Path.Volumes() {
-		id := v.ID().UUID
-		present[id] = true
-		volumes = append(volumes, access.Volume{ID: id, Name: v.Name(), Rules: r.g.Shared.Access.Rules(id)})
+		present[v.ID().UUID] = true
+		if x, known := table.Export(v.ID().UUID, v.Name()); known {
+			volumes = append(volumes, x)
+		}
 	}
 	for _, v := range r.g.Record.Get().Volumes {
 		if present[v.ID] {
 			continue
 		}
-		if rules := r.g.Shared.Access.Rules(v.ID); rules.Revision > 0 {
-			volumes = append(volumes, access.Volume{ID: v.ID, Name: v.Name, Rules: rules})
+		if x, _ := table.Export(v.ID, v.Name); x.Rules.Revision > 0 {
+			volumes = append(volumes, x)
 		}
 	}
 	h := fnv.New64a()
@@ -69,27 +98,78 @@ func (r *accessSender) current() (volumes []access.Volume, version uint64) {
 	return volumes, h.Sum64() + r.aside.Load()
 }
 
-// nodes returns the reachable nodes, or none if the cluster does not list this gateway as the group's holder.
+// current returns what the nodes should have. Its version is a time, so that it also grows across a restart within one term.
+func (r *accessSender) current() outgoing {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	volumes, hash := r.rules()
+	source := settingsSource{hash, r.g.currentTerm(), r.g.Record.value.Load(), r.g.Shared.File.value.Load()}
+	if source == r.source {
+		return r.latest
+	}
+	settings := r.g.settings()
+	if hash != r.source.rules || source.term != r.source.term || !reflect.DeepEqual(settings, r.latest.settings) {
+		r.latest = outgoing{volumes, settings, source.term, max(r.latest.version+1, uint64(time.Now().UnixNano()))}
+	}
+	r.source = source
+	return r.latest
+}
+
+// currentTerm returns the gateway's term, or 0 if the cluster is known to have granted a later one.
+func (g *Group) currentTerm() uint64 {
+	term := g.Record.Get().Granted.termOf(g.Path.ID())
+	if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); term < seen.GetTerm() || g.Diverged.Get() != nil {
+		return 0
+	}
+	return term
+}
+
+// nodes returns the reachable nodes, or none if this gateway does not hold the group.
 func (r *accessSender) nodes() []*rpc.NodeStatus {
 	st, _, err := r.g.Cluster.Latest()
-	g, _, _ := r.g.Cluster.LatestOf(r.g.Path.ID())
-	alone := r.g.Proc.Role == api.RoleAll && len(st.GetNodes()) == 1
-	if err != nil || alone || g.GetGatewayName() != r.g.Proc.CertName {
+	seen, _, _ := r.g.Cluster.LatestOf(r.g.Path.ID())
+	holds := seen.GetGatewayName() == r.g.Proc.CertName || (r.g.currentTerm() > seen.GetTerm() && !r.g.Purged())
+	ownNodeStarts := r.g.Proc.Role == api.RoleAll && r.g.Proc.CheckStarted() != nil
+	if err != nil || !holds || ownNodeStarts {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(st.GetNodes()), func(n *rpc.NodeStatus) bool { return !n.GetReachable() })
 }
 
-// Sync sends the rules to each reachable node that may lack them. A node that was unreachable gets them again.
+// beforeCommit lets changed settings reach the nodes before the next recovery point. A slow node delays one commit by commitPatience.
+func (r *accessSender) beforeCommit(ctx context.Context) {
+	if r.g.Protector() != nil {
+		return
+	}
+	version := r.current().version
+	if version == r.awaited {
+		return
+	}
+	r.awaited = version
+	ctx, cancel := context.WithTimeout(ctx, commitPatience)
+	defer cancel()
+	if len(r.nodes()) == 0 {
+		_, _ = r.g.Cluster.Refresh(ctx) // after a failure, the periodic Sync sends them
+	}
+	r.Sync(ctx)
+}
+
+// Sync sends the settings to each reachable node that may lack them. A node that was unreachable gets them again. A gateway that has
+// taken the group first loads the settings of the previous one.
 func (r *accessSender) Sync(ctx context.Context) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	select {
+	case r.syncing <- struct{}{}:
+		defer func() { <-r.syncing }()
+	case <-ctx.Done():
+		return
+	}
 	nodes := r.nodes()
-	if len(nodes) == 0 {
+	if len(nodes) == 0 || !r.g.loadSettingsIfDue(ctx) {
 		r.sent = nil
 		return
 	}
-	volumes, version := r.current()
+	out := r.current()
+	volumes, version := out.volumes, out.version
 	sent := make([]sentAccess, len(nodes))
 	var sending sync.WaitGroup
 	for i, n := range nodes {
@@ -97,15 +177,18 @@ func (r *accessSender) Sync(ctx context.Context) {
 			continue
 		}
 		sending.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
+			call, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 			defer cancel()
-			_, err := r.send(ctx, n.GetName(), volumes)
+			_, err := r.send(call, n.GetName(), out)
+			if ctx.Err() != nil { // the caller has stopped waiting, which is not the node's failure
+				return
+			}
 			if err == nil {
 				sent[i] = sentAccess{version, time.Now().Add(accessAgain), false}
 				return
 			}
 			if !sent[i].failed && anyAccessRules(volumes) {
-				r.g.Proc.Log.Warn("a node has not accepted the access rules for its clones yet", "node", n.GetName(), "error", err)
+				r.g.Proc.Log.Warn("a node has not accepted the access rules yet", "node", n.GetName(), "error", err)
 			}
 			sent[i] = sentAccess{version, time.Now().Add(accessRetry), true}
 		})
@@ -125,10 +208,17 @@ func anyAccessRules(volumes []access.Volume) bool {
 }
 
 // send sends the rules to a node, and returns the volumes that no host could attach there.
-func (r *accessSender) send(ctx context.Context, node string, volumes []access.Volume) (shut []string, err error) {
+func (r *accessSender) send(ctx context.Context, node string, out outgoing) (shut []string, err error) {
 	group, gateway := r.g.Path.ID(), r.g.Shared.GatewayID
 	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
-	for _, v := range volumes {
+	if out.term > 0 {
+		q.Term, q.Sequence = out.term, out.version
+		q.Settings, err = out.settings.encode()
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, v := range out.volumes {
 		q.Volumes = append(q.Volumes, v.ToWire())
 	}
 	reply, err := rpc.NewClonesClient(r.g.Cluster.Conn).SetAccess(ctx, q)
@@ -137,15 +227,13 @@ func (r *accessSender) send(ctx context.Context, node string, volumes []access.V
 
 // Prepare ensures that the node of an instant cutover has the rules, and that some host can attach under them.
 func (r *accessSender) Prepare(ctx context.Context, node string) error {
-	var volumes []access.Volume
-	for _, v := range r.g.Path.Volumes() {
-		volumes = append(volumes, access.Volume{ID: v.ID().UUID, Name: v.Name(), Rules: r.g.Shared.Access.Rules(v.ID().UUID)})
-	}
+	volumes, _ := r.rules()
+	volumes = slices.DeleteFunc(volumes, func(v access.Volume) bool { return VolumeIn(r.g.Path, v.ID.String()) == nil })
 	if !anyAccessRules(volumes) {
 		return nil
 	}
 	// Writes may be held, so this does not wait for a running Sync. If the two race, the next Sync corrects the result.
-	shut, err := r.send(ctx, node, volumes)
+	shut, err := r.send(ctx, node, outgoing{volumes: volumes})
 	r.aside.Add(1)
 	switch {
 	case status.Code(err) == codes.Unimplemented:

@@ -55,6 +55,7 @@ func (g *Group) act(f Record) replicate.Act {
 // Decide replaces the pending decision. The caller must then reopen the group.
 func (f *Record) Decide(act Act, from ident.GroupID, disks map[string]string) {
 	f.Act, f.From, f.Disks, f.Taken, f.Placing = act, from, disks, false, false
+	f.Arrival.Noted = false
 	f.decisions++
 }
 

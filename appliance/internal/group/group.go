@@ -46,6 +46,7 @@ type Group struct {
 
 	ConfiguredDisks *diskAdder
 	AccessSender    *accessSender
+	settingsError   atomic.Pointer[error] // why the latest attempt to load the settings has failed
 	late            *latePoints
 	checks          *checks
 	machine         machineHistory
@@ -70,7 +71,7 @@ type Group struct {
 func newGroup(home *Home, opened time.Time) *Group {
 	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
 	g.checks, g.decisions = newChecks(), home.Record.Get().decisions
-	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}, &accessSender{g: g}, gate.New(home.Name)
+	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}, newAccessSender(g), gate.New(home.Name)
 	return g
 }
 
@@ -105,6 +106,9 @@ func (g *Group) Start(ctx context.Context, resume ...func(*Group) error) (err er
 	g.ApplyMode()
 	g.Path.SetThrottle(g.Record.Get().Throttle)
 	if err := startLimiter(g); err != nil {
+		return err
+	}
+	if err := g.receiveSettings(ctx); err != nil {
 		return err
 	}
 	if g.Reverter, err = reverter.Open(reverter.Options{Name: g.Name, Files: g.Proc.Files, Dir: g.Home.Dir(), Group: g.Path, Access: g.Shared.Access, Event: g.Event}); err != nil {
@@ -195,7 +199,7 @@ func (g *Group) startShipper() error {
 			return g.Record.Change(func(f *Record) { f.Cluster = c })
 		},
 		Act: g.act(file), Holder: file.holder(g.Shared.GatewayID), OnAct: g.actDone,
-		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack, OnResync: g.resynced, BeforeCommit: g.sendMachine,
+		Term: file.Granted.termOf(g.Path.ID()), OnTerm: g.recordTerm, OnWentBack: g.clusterWentBack, OnResync: g.resynced, BeforeCommit: g.beforeCommit,
 		OnEmpty: g.noteProviderEmpty, Rebase: g.rebase,
 		Pool: g.Shared.shippers, Weight: g.Home.weight(), Limited: g.Home.Traffic.Limited,
 		SendAll: g.Proc.Config.Lending == "off", Codec: packaging, Carried: g.Home.Traffic.Delivered,
@@ -216,6 +220,12 @@ func (g *Group) startShipper() error {
 		}
 	})
 	return nil
+}
+
+// beforeCommit implements replicate.Options.BeforeCommit.
+func (g *Group) beforeCommit(ctx context.Context, term uint64, end ident.Seq) {
+	g.AccessSender.beforeCommit(ctx)
+	g.sendMachine(ctx, term, end)
 }
 
 // Volume returns a volume by name or UUID.

@@ -156,7 +156,7 @@ func (g *Group) Machine(ctx context.Context) (definition []byte, pending bool, e
 	return definition, false, err
 }
 
-// sendMachine implements replicate.Options.BeforeCommit. It sends the definition again in each session, because the cluster may have
+// sendMachine is called before each commit. It sends the definition again in each session, because the cluster may have
 // been rolled back. The client retries while the cluster is unreachable, so an error is a refusal. The data matters more than its
 // definition, and is committed in any case.
 func (g *Group) sendMachine(ctx context.Context, term uint64, end ident.Seq) {

@@ -72,6 +72,7 @@ type Record struct {
 	AutoCopy  bool           `json:"auto_copy,omitempty"` // the gateway may give up the local copy of the group's VM
 
 	AtProvider providerSettings `json:"at_provider,omitzero"`
+	Arrival    arrival          `json:"arrival,omitzero"`
 
 	decisions int // the number of calls to Decide in this process
 }

@@ -25,5 +25,5 @@ func (op *Op) Flushes() bool {
 	if op.cmd == nil || op.Failed() {
 		return false
 	}
-	return op.cdb[0] == opSyncCache10 || op.cdb[0] == opSyncCache16 || op.Class == Write && op.writeThrough()
+	return op.cdb[0] == opSyncCache10 || op.cdb[0] == opSyncCache16 || (op.Class == Write && op.writeThrough())
 }

@@ -106,12 +106,20 @@ await scenario(async () => {
     if (!await overISCSI("web%a-secret-of-web@")) throw new Error("the user does not get in");
   });
 
+  await step("adding a network to CHAP does not open NBD", page, async () => {
+    await change({ "Addresses and networks": "127.0.0.0/8" });
+    await set();
+    await sees(page, "#access", "host 127.0.0.0/8");
+    if (await overNBD()) throw new Error("the network gets in without the secret");
+  });
+
   await step("rules that somebody has changed meanwhile are not overwritten", page, async () => {
     const other = await page.context().newPage();
     await change({ "Initiators": "iqn.1993-08.org.debian:01:web" });
     await other.goto("/volumes/vm1");
     await other.getByText("Edit access rules").click();
     await other.getByLabel("User", { exact: true }).fill("");
+    await other.getByLabel("Addresses and networks", { exact: true }).fill("");
     await other.getByRole("button", { name: "Save access rules" }).click();
     await sees(other, "#access", "Everybody who reaches the gateway");
     await other.close();

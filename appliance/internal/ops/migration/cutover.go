@@ -58,6 +58,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 	if err := cmp.Or(c.checkOneCopy(), c.g.CheckAccepted(ctx), c.checkDestinations(ctx, disks)); err != nil {
 		return err
 	}
+	c.g.AccessSender.Sync(ctx)
 	if err := c.compare(ctx, disks); err != nil {
 		return err
 	}

@@ -39,8 +39,7 @@ func MigrateCommand() *cobra.Command {
 		startMigrationCommand(r),
 		cli.FromCall(r, calls.GetMigration, nil, showMigration, &cobra.Command{Use: "status", Short: "Show the state of the migration"}),
 		cli.FromCall(r, calls.AbortMigration, nil, showMigration, &cobra.Command{Use: "abort"}),
-		withPlanCutover(r, cli.FromCall(r, calls.Cutover, nil, showMigration,
-			&cobra.Command{Use: "cutover", Short: "Fence the group at the source, and release its disks to the destination"})),
+		withPlanCutover(r, cutoverCommand(r)),
 		failbackCommand(r),
 		domainCommand(r),
 	)
@@ -112,6 +111,9 @@ func showMigration(p *output.Printer, m api.Migration) {
 			verdict = "FAILED " + s.Error
 		}
 		p.Row("    "+s.Step, fmt.Sprintf("%.2f s", s.Seconds), verdict)
+	}
+	if len(m.Hosts) > 0 && m.State == "following" {
+		p.Line("  %s", api.DescribeHosts(m.Hosts))
 	}
 	if m.Cutover != nil {
 		showTrial(p, m)

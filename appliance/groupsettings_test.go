@@ -1,0 +1,167 @@
+//weir:race-soak-only
+package appliance
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/iscsi"
+	"github.com/weirstor/weir/target/iscsi/initiator"
+	"github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+func loginTo(t *testing.T, s *System, volume, host, secret string) (*initiator.Session, error) {
+	opt := initiator.Options{Name: host}
+	if secret != "" {
+		opt.User, opt.Secret = "alice", secret
+	}
+	i, err := initiator.Dial(t.Context(), s.Addresses().ISCSI, iscsi.IQN(volume), opt)
+	if err == nil {
+		t.Cleanup(func() { _ = i.Logout() })
+	}
+	return i, err
+}
+
+func chapAccess(secret string) api.Access {
+	return api.Access{Users: []api.AccessUser{{Name: "alice", Secret: secret}}, Hosts: []api.AccessEntry{{Name: "127.0.0.0/8"}},
+		Sharing: true, RequireAuth: new(true)}
+}
+
+// checkCHAP checks that two hosts can write to a volume with the secret, and that nobody gets in without it.
+func checkCHAP(t *testing.T, s *System, volume, secret string) {
+	t.Helper()
+	if _, err := loginTo(t, s, volume, hostOne, ""); err == nil {
+		t.Fatalf("%s admits an initiator without the secret", volume)
+	}
+	if c, err := client.Dial(s.Addresses().NBD, volume); err == nil {
+		t.Fatalf("%s is open over NBD: %v", volume, c.Close())
+	}
+	for _, host := range []string{hostOne, hostTwo} {
+		i, err := loginTo(t, s, volume, host, secret)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer i.Logout()
+		if err := i.WriteAt(blockOf(9), 0, true); err != nil {
+			t.Fatalf("%s cannot write: %v", host, err)
+		}
+	}
+}
+
+func (x *twoGateways) handOverShop(from *System) {
+	ok := ending(x.t, nil)
+	ok(from.migrations.StartMigration(x.t.Context(), "shop", api.MigrationStart{Handover: true}))
+	ok(from.migrations.Cutover(x.t.Context(), "shop", quiet))
+}
+
+// restartAfter stops a daemon, calls change, and starts the daemon at the same provider address.
+func restartAfter(t *testing.T, s *System, change func()) *System {
+	c := s.proc.Config
+	c.Listen = cmp.Or(s.Addresses().Provider, c.Listen)
+	stop(t, s)
+	change()
+	return start(t, s.proc.Role, c)
+}
+
+func TestSettingsFollowTheGroup(t *testing.T) {
+	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+	const first, second = "the first secret", "the second secret"
+	ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess(first)))
+	host, err := loginTo(t, x.g1, "web", hostOne, first)
+	ok(nil, err)
+	reserve(t, host)
+	ok(nil, host.Logout())
+	ok(gateway.NewSettings(x.g1.groups).SetGroupMode(ctx, "shop", api.GroupMode{Mode: api.ModeSync}))
+	ok(x.g1.volumes.SetWrites(ctx, "db", api.Writes{Writes: api.WritesCached}))
+	ok(x.g1.scheduler.SetSchedule("shop", "nightly", api.ScheduleSet{Zone: "UTC", ExpireSeconds: 30 * 86400}))
+	if _, err := rpc.NewClonesClient(x.g2.cluster.Conn).GroupSettings(ctx, &rpc.GroupSettingsRequest{Group: x.shops()[0].GetGroup()}); !errors.Is(err, rpc.ErrDenied) {
+		t.Fatalf("a gateway that does not hold the group asks for its secrets: %v", err)
+	}
+	check := func(s *System, mode string, schedules int) {
+		t.Helper()
+		g, db, err := s.groups.Volume("db")
+		ok(nil, err)
+		if got := g.Record.Get().Schedules; g.Mode().Mode != mode || len(got) != schedules || !db.Cached() {
+			t.Errorf("%s has mode %s, the schedules %v, and cached = %v", s.proc.CertName, g.Mode().Mode, got, db.Cached())
+		}
+		if s.shared.Access.LocalOnly(db.ID().UUID) {
+			t.Error("a volume that had no rules is closed")
+		}
+	}
+
+	x.handOverShop(x.g1)
+	ok(nil, x.restore())
+	checkCHAP(t, x.g2, "web", first)
+	check(x.g2, api.ModeSync, 1)
+
+	ok(x.g2.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "new", Size: 1 << 20, Group: "shop"}))
+	for _, volume := range []string{"web", "new"} {
+		ok(x.g2.frontends.SetAccess(ctx, volume, chapAccess(second)))
+	}
+	ok(gateway.NewSettings(x.g2.groups).SetGroupMode(ctx, "shop", api.GroupMode{Mode: api.ModeAsync}))
+	ok(nil, x.g2.scheduler.DeleteSchedule("shop", "nightly"))
+	x.handOverShop(x.g2)
+	x.g1 = restartAfter(t, x.g1, func() {}) // the reservation is now only in its file
+	ok(nil, (&twoGateways{t: t, g2: x.g1, from: "g2/shop"}).restore())
+	checkCHAP(t, x.g1, "web", second)
+	checkCHAP(t, x.g1, "new", second)
+	check(x.g1, api.ModeAsync, 0)
+}
+
+// A restored volume is closed while the node cannot supply its rules, also across a restart, and if the node has lost them.
+//
+//weir:extra
+func TestVolumesAreClosedWithoutSettings(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+		const secret = "the first secret"
+		ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess(secret)))
+		g, web, err := x.g1.groups.Volume("web")
+		ok(nil, err)
+		x.handOverShop(x.g1)
+		stop(t, x.g1)
+		file := filepath.Join(x.node.proc.Config.Data, "access", "groups", g.Path.ID().String())
+		ok(nil, errors.Join(os.Rename(file, file+".aside"), os.Mkdir(file, 0o700))) // reading it fails
+		ok(nil, x.restore())
+		x.g2 = restartAfter(t, x.g2, func() {})
+		for _, s := range []string{"", secret} {
+			if _, err := loginTo(t, x.g2, "web", hostOne, s); err == nil {
+				t.Fatal("a host has logged in before the rules were loaded")
+			}
+		}
+		g, err = x.g2.groups.Find("shop")
+		ok(nil, err)
+		if h := x.g2.overview.Health(); !strings.Contains(h.Reason, "access rules have not been loaded") {
+			t.Errorf("health: %+v", h)
+		}
+		x.node = restartAfter(t, x.node, func() {
+			ok(nil, errors.Join(os.Remove(file), os.Rename(file+".aside", file)))
+			if lost {
+				ok(nil, os.RemoveAll(filepath.Join(x.node.proc.Config.Data, "access")))
+			}
+		})
+		testenv.Until(t, "the settings are loaded", func() bool { return !g.Record.Get().Arrival.Due })
+		g.AccessSender.Sync(ctx) // waits for the end of the loading
+		if !lost {
+			checkCHAP(t, x.g2, "web", secret)
+			continue
+		}
+		x.g2 = restartAfter(t, x.g2, func() {})
+		remote := access.Client{Protocol: access.NBD, Addr: netip.MustParseAddr("192.0.2.1")}
+		if _, err := x.g2.shared.Access.Check(web.ID().UUID, "web", remote); err == nil {
+			t.Error("a volume whose rules are lost is open")
+		}
+		ok(x.g2.frontends.SetAccess(ctx, "web", api.Access{}))
+		ok(x.g2.shared.Access.Check(web.ID().UUID, "web", remote))
+	}
+}

@@ -1,0 +1,124 @@
+package access
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
+)
+
+// openKept returns a table whose attached hosts are stored in dir. A second call shows what a start after a crash finds.
+func openKept(t *testing.T, dir string) *Table {
+	t.Helper()
+	table := open(t, dir, noWait)
+	if err := table.KeepAttachments(recordfile.File(filepath.Join(dir, "attachments.json")), func(text string) { t.Error(text) }); err != nil {
+		t.Fatal(err)
+	}
+	return table
+}
+
+func TestGuardAfterSessions(t *testing.T) {
+	type ending struct{ loggedOut, transferred, wrote bool }
+	var (
+		lost         = ending{transferred: true}
+		probe        = ending{}
+		readerLeaves = ending{loggedOut: true, transferred: true}
+		writerLeaves = ending{true, true, true}
+	)
+	overISCSI, overNBD := initiatorAt("10.0.0.1", "iqn.2026-11.test:a", ""), nbdAt("10.0.0.1")
+	for name, c := range map[string]struct {
+		client  Client
+		endings []ending
+		refused bool
+	}{
+		"logout":                          {overNBD, []ending{readerLeaves}, false},
+		"nothing cached":                  {overNBD, []ending{probe}, false},
+		"lost":                            {overISCSI, []ending{lost}, true},
+		"lost again while idle":           {overISCSI, []ending{lost, probe}, true},
+		"initiator returns and logs out":  {overISCSI, []ending{lost, readerLeaves}, false},
+		"NBD client returns and unmounts": {overNBD, []ending{lost, writerLeaves}, false},
+		"another program at the address":  {overNBD, []ending{lost, readerLeaves}, true},
+		"local process is still running":  {atSocket(os.Getpid()), []ending{lost}, true},
+	} {
+		dir := t.TempDir()
+		table := openKept(t, dir)
+		for _, e := range c.endings {
+			s := mustSit(t, table, c.client)
+			if openKept(t, dir).CheckNoHosts(web) == nil {
+				t.Errorf("%s: a crash loses the attached host", name)
+			}
+			s.Ending(e.loggedOut, e.transferred, e.wrote)
+			s.Detach()
+		}
+		for _, table := range []*Table{table, openKept(t, dir)} {
+			if _, err := table.Guard(t.Context(), "is replaced", web); errors.Is(err, api.ErrConflict) != c.refused {
+				t.Errorf("%s: got %v, want refused = %v", name, err, c.refused)
+			}
+		}
+	}
+}
+
+func TestForgetAndRelease(t *testing.T) {
+	dir := t.TempDir()
+	table := openKept(t, dir)
+	mustSit(t, table, nbdAt("10.0.0.1"))
+	if hosts, err := table.Forget("web", ""); len(hosts) > 0 || err != nil {
+		t.Errorf("a connected host was forgotten: %v, %v", hosts, err)
+	}
+	table = openKept(t, dir)
+	for want, host := range []string{"10.0.0.2", "10.0.0.1"} {
+		if hosts, err := table.Forget("web", host); len(hosts) != want || err != nil {
+			t.Errorf("forgetting %s: %v, %v", host, hosts, err)
+		}
+	}
+	table = openKept(t, dir)
+	release, err := table.Guard(t.Context(), "is replaced", web)
+	if err != nil {
+		t.Fatal(err)
+	}
+	table.Unreserve(web)
+	var refusal *Refusal
+	if _, err := sit(t, table, "web", nbdAt("10.0.0.1"), true); !errors.As(err, &refusal) || !refusal.Busy {
+		t.Errorf("a login to a guarded volume: %v", err)
+	}
+	release()
+	mustSit(t, table, nbdAt("10.0.0.1"))
+}
+
+func TestProcessEnded(t *testing.T) {
+	if p := processOf(Client{Protocol: NBD, SocketOwner: os.Getpid()}); p != (process{}) {
+		t.Errorf("an unknown program at a TCP port may be a proxy, but got %+v", p)
+	}
+	self := processOf(atSocket(os.Getpid()))
+	for p, want := range map[process]bool{
+		self: false,
+		{self.Computer, self.Boot, self.PID, "1"}:                   true,
+		{self.Computer, "earlier boot", self.PID, self.Start}:       true,
+		{"the partner in a pair", "its boot", self.PID, self.Start}: false,
+	} {
+		if p.ended() != want {
+			t.Errorf("%+v: want ended = %v", p, want)
+		}
+	}
+}
+
+// Whatever the file holds, the gateway starts, and guards the hosts that attach afterwards.
+func FuzzAttachments(f *testing.F) {
+	f.Add(`{"volumes":{"` + web.String() + `":[{"protocol":"nbd","name":"10.0.0.1","process":{"pid":-1}},null]}}`)
+	f.Add(`{"volumes":`)
+	f.Fuzz(func(t *testing.T, content string) {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "attachments.json")
+		table := open(t, dir, noWait)
+		if err := errors.Join(os.WriteFile(file, []byte(content), 0o600), table.KeepAttachments(recordfile.File(file), func(string) {})); err != nil {
+			t.Fatal(err)
+		}
+		mustSit(t, table, nbdAt("10.0.0.1"))
+		if openKept(t, dir).CheckNoHosts(web) == nil {
+			t.Error("the host was not stored")
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package group
+
+import (
+	"bytes"
+	"cmp"
+	"compress/flate"
+	"errors"
+	"io"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// All settings arrive, and only a gateway that had received them can remove them.
+func TestSettingsApply(t *testing.T) {
+	f := Record{Schedules: []Schedule{{Name: "hourly"}}, Expiries: []Expiry{{Name: "one"}}, Limit: &storedLimit{Schedule: "unlimited"},
+		Objective: new(time.Minute), Weight: 3, Standby: standbyPolicy{Mode: api.StandbyNone}, Sync: &SyncMode{On: true}, Throttle: true,
+		Retained: []RetainedVolume{{Name: "old"}}, Arrival: arrival{Inherited: true}}
+	b, err := groupSettings{Portable: f.Portable(), Sync: f.Sync, Throttle: f.Throttle, Retained: f.Retained}.encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := decodeSettings(b)
+	var got Record
+	s.applyTo(&got)
+	groupSettings{}.applyTo(&got)
+	if err != nil || !reflect.DeepEqual(got, f) {
+		t.Errorf("got %+v, %v, want %+v", got, err, f)
+	}
+	groupSettings{Inherited: true}.applyTo(&got)
+	if got.Schedules != nil || got.Expiries != nil || got.Limit != nil || got.Throttle {
+		t.Errorf("removed settings have returned: %+v", got)
+	}
+}
+
+// Settings that are accepted never keep a group from opening.
+func FuzzSettings(f *testing.F) {
+	f.Add(`{"limit":{"schedule":"nonsense"},"weight":-1,"sync":{"on":true}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var b bytes.Buffer
+		w, _ := flate.NewWriter(&b, flate.NoCompression)
+		_, _ = io.WriteString(w, text)
+		_ = w.Close()
+		s, err := decodeSettings(b.Bytes())
+		if err != nil {
+			return
+		}
+		r := Record{Weight: 1, Limit: new(storedLimit)}
+		s.applyTo(&r)
+		_, err = cmp.Or(r.Limit, new(storedLimit)).parse()
+		if err := errors.Join(err, CheckWeight(r.Weight)); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,52 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/cmd/weir/internal/cli"
+	"github.com/weirstor/weir/cmd/weir/internal/lookup"
+	"github.com/weirstor/weir/cmd/weir/internal/output"
+)
+
+func cutoverCommand(r *cli.Remote) *cobra.Command {
+	var yes bool
+	c := &cobra.Command{Use: "cutover [GROUP]", Short: "Fence the group at the source, and release its disks to the destination",
+		Args: cobra.MaximumNArgs(1),
+		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Migration, error) {
+			group, err := lookup.Group(c, d, args)
+			if err != nil {
+				return api.Migration{}, err
+			}
+			if !yes && !confirmHosts(c, d, group) {
+				return api.Migration{}, errors.New("the cutover was not started")
+			}
+			b := output.NewBar(c.ErrOrStderr(), r.JSON)
+			m, err := d.Cutover(c.Context(), group, b.Report)
+			b.Close()
+			if len(m.Hosts) > 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "warning: %s. Data that a host had only in its cache is not at the destination.\n", api.DescribeHosts(m.Hosts))
+			}
+			return m, err
+		}, showMigration)}
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask if hosts are still attached")
+	return c
+}
+
+// confirmHosts names the attached hosts at a terminal, and reports whether the cutover should start.
+func confirmHosts(c *cobra.Command, d *client.Client, group string) bool {
+	if !cli.AtTerminal(c) {
+		return true
+	}
+	m, err := d.Migration(c.Context(), group)
+	if err != nil || m.State != "following" || len(m.Hosts) == 0 { // the cutover reports the error itself
+		return true
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "Hosts have not detached: %s.\n"+
+		"Unless the hook quiesce stops them, the data in their caches is lost, and their writes fail after the cutover.\n", api.DescribeHosts(m.Hosts))
+	return cli.Confirmed(c, "Cut over anyway?")
+}

@@ -1,0 +1,150 @@
+package system
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	nbd "github.com/weirstor/weir/target/nbd/client"
+	"github.com/weirstor/weir/target/shell"
+	"github.com/weirstor/weir/tests/guide"
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// attachQEMU starts a QEMU that writes to a volume and stays attached. It returns when the gateway has seen the write.
+func attachQEMU(t *testing.T, ctx context.Context, d *harness.Daemon, uri string) *exec.Cmd {
+	t.Helper()
+	qemu := exec.CommandContext(ctx, "qemu-io", "-f", "raw", "-c", "write -P 7 0 4k", "-c", "sleep 300000", uri)
+	if err := qemu.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { killQEMU(qemu) })
+	testenv.Until(t, "QEMU has written", func() bool {
+		sessions, _ := d.Client.Sessions(ctx)
+		return slices.ContainsFunc(sessions, func(s api.Session) bool { return s.WrittenBytes > 0 })
+	})
+	return qemu
+}
+
+func killQEMU(qemu *exec.Cmd) {
+	_ = qemu.Process.Kill()
+	_ = qemu.Wait()
+}
+
+// A QEMU that has outlived a crash of the gateway blocks a revert, until it has ended or the operator has run the printed command.
+//
+//weir:extra
+func TestRevertWaitsForDisconnectedHost(t *testing.T) {
+	testenv.Need(t, "qemu-io")
+	ctx := testContext(t, 5*time.Minute)
+	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
+	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
+	weir(t, ctx, d, "snapshot", "create", "web@good")
+	for _, uri := range []func(*harness.Daemon, string) string{nbdURI, iscsiURI} {
+		for _, forget := range []bool{false, true} {
+			qemu := attachQEMU(t, ctx, d, uri(d, "web"))
+			if err := errors.Join(qemu.Process.Signal(syscall.SIGSTOP), d.Kill()); err != nil {
+				t.Fatal(err)
+			}
+			d = restarted(t, ctx, d)
+			out, err := exec.CommandContext(ctx, weirBinary, "volume", "revert", "web@good", "--yes", "--data", d.Data).CombinedOutput()
+			if err == nil || !bytes.Contains(out, []byte("weir session forget web\n")) {
+				t.Fatalf("the revert under a disconnected host: %v\n%s", err, out)
+			}
+			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 7)
+			if list := weir(t, ctx, d, "session", "list", "--disconnected"); !strings.Contains(list, "127.0.0.1") {
+				t.Errorf("the host is not listed: %s", list)
+			}
+			if forget {
+				weir(t, ctx, d, "session", "forget", "web")
+			} else {
+				killQEMU(qemu)
+			}
+			weir(t, ctx, d, "volume", "revert", "web@good")
+			qemuBlock(t, ctx, "read", uri(d, "web"), 0, 1)
+		}
+	}
+}
+
+//weir:full
+func TestPairRemembersAttachedHosts(t *testing.T) {
+	r := newOperationRig(t)
+	if r == nil {
+		return
+	}
+	r.fillVolume(1)
+	r.onPrimary("snapshot", "create", "v@good")
+	host, err := nbd.Dial(pairNBD, "v")
+	r.must(err)
+	defer host.Close()
+	r.must(host.WriteAt(make([]byte, 4096), 0, true))
+	primary, secondary := r.paired()
+	r.powerOff(primary)
+	secondary.await(api.PairPrimary, api.PairAlone)
+	r.readVolume()
+	if out, err := secondary.try("volume", "revert", "v@good"); !strings.Contains(fmt.Sprint(out, err), "weir session forget v") {
+		t.Fatalf("the revert after a takeover: %v\n%s", err, out)
+	}
+	secondary.weir("session", "forget", "v")
+	secondary.weir("volume", "revert", "v@good")
+}
+
+// A cutover under an attached host asks at a terminal, and warns a script.
+//
+//weir:extra
+func TestCutoverNamesAttachedHosts(t *testing.T) {
+	testenv.Need(t, "qemu-io", "script")
+	ctx := testContext(t, 5*time.Minute)
+	d := start(t, ctx, upSpec(t, "--volume", "web:1M", "--disk", "web:raw:"+filepath.Join(t.TempDir(), "web.img")))
+	attachQEMU(t, ctx, d, iscsiURI(d, "web"))
+	waitDisks(t, ctx, d, "web")
+	weir(t, ctx, d, "migrate", "start")
+	cutover := shell.Word(weirBinary) + " migrate cutover --data " + shell.Word(d.Data)
+	const named = "volume web is attached by initiator"
+
+	terminal := exec.CommandContext(ctx, "script", "-qec", cutover, os.DevNull)
+	terminal.Stdin = strings.NewReader("n\n")
+	out, err := terminal.CombinedOutput()
+	if m, _ := d.Client.Migration(ctx, api.DefaultGroup); err == nil || !bytes.Contains(out, []byte(named)) || m.State != "following" {
+		t.Fatalf("at a terminal: %v, in state %s\n%s", err, m.State, out)
+	}
+	out, err = exec.CommandContext(ctx, "sh", "-c", cutover+" --json >/dev/null").CombinedOutput()
+	if err != nil || !bytes.Contains(out, []byte("warning: "+named)) {
+		t.Errorf("in a script: %v\n%s", err, out)
+	}
+}
+
+// TestGuideAttach follows attach.md.
+//
+//weir:extra
+func TestGuideAttach(t *testing.T) {
+	testenv.Need(t, "qemu-io", "openssl")
+	ctx := testContext(t, 5*time.Minute)
+	page := guide.Follow(t, ctx, weirBinary, "attach.md")
+	d := start(t, ctx, upSpec(t, "--volume", "web:1M"))
+	page.On("gw", d.Data)
+	page.Replace("10.1.0.0/16", "127.0.0.0/8")
+	for _, step := range []string{"volume attach", "openssl", "--require-auth"} {
+		page.Run(step)
+	}
+	if c, err := nbd.Dial(d.Addresses.NBD, "web"); err == nil {
+		t.Errorf("NBD is open: %v", c.Close())
+	}
+	page.Aside("gw$ weir volume access set web --require-auth off", 0, "warning: volume web requires CHAP …",
+		"weir volume access set web --require-auth on", "…")
+	qemuBlock(t, ctx, "write", nbdURI(d, "web"), 0, 1)
+	for _, step := range []string{"--sharing", "volume writes", "group mode"} {
+		page.Run(step)
+	}
+}
