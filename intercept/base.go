@@ -29,6 +29,8 @@ type base struct {
 
 	size atomic.Int64 // volume size in bytes; 0 if unknown, as for a shadow or a deleted volume
 
+	saved atomic.Pointer[savedBlocks] // set while a restore in place overwrites the file
+
 	fileSyncs, leafSyncs syncLatch
 
 	leavesLost atomic.Bool // a leaf may be leaf.Bad, and there is no content to rebuild it from
@@ -107,11 +109,17 @@ func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.Volume
 	mark, _ := listedMark(s, checkpoint.NoShadow, number)
 	switch {
 	case b.isLostContent(err) && !s.Unlisted && b.openLeaves(dir, leaves, mark, false) == nil:
-		return b, b.replaceLostContent(dir, s, err, acceptLoss)
+		if err := b.replaceLostContent(dir, s, err, acceptLoss); err != nil {
+			return nil, err
+		}
+		return b, b.openSaved(dir)
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, fmt.Errorf("image of a volume: %w: %w", ErrInUse, err)
 	case err != nil:
 		return nil, &DamageError{Path: raw, Err: err}
+	}
+	if err := b.openSaved(dir); err != nil {
+		return nil, err
 	}
 	err = b.openLeaves(dir, leaves, mark, s.Unlisted)
 	lost := errors.Is(err, errLostTable)
@@ -237,6 +245,9 @@ func (b *base) close() {
 	defer b.writing.Unlock()
 	if b.file != nil {
 		b.file.Close()
+	}
+	if s := b.saved.Load(); s != nil {
+		s.close()
 	}
 	if b.leafF != nil {
 		b.leafF.Close()

@@ -185,7 +185,7 @@ func mayHoldData(e leaf.Entry) bool {
 // arbitrary data.
 func (b *base) readBlocks(p []byte, off int64) error {
 	size := b.size.Load() // load before reading: Resize zeroes the new range before it raises the size
-	err := readFull(b.file, p, off)
+	err := b.readFile(p, off)
 	if size > 0 && size < off+int64(len(p)) {
 		clear(p[max(size-off, 0):])
 	}

@@ -124,6 +124,7 @@ var sweepStates = []struct {
 		w.stop(true)
 	}},
 	{"revert", false, buildRevert},
+	{"failback", false, buildFailback},
 	{"before a move", true, func(w *world) {
 		w.start()
 		w.write()
@@ -570,7 +571,7 @@ func (c damageCase) run(w *world) (outcome sweepOutcome, reason error) {
 			return sweepNotOpened, err
 		}
 		func() {
-			defer w.group.Close() // a failure is among the errors that the checks return
+			defer func() { w.group.Close() }() // a failure is among the errors that the checks return
 			if synctest.Wait(); c.running && start == 0 {
 				c.apply(w)
 			}

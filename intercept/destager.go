@@ -32,6 +32,7 @@ type destager struct {
 	batchTime  time.Duration // see batchDelay; 0: layers are never batched
 	foreground bool
 	done       <-chan struct{}
+	ended      chan struct{} // closed when run has returned
 
 	working   sync.Mutex // held while the bases change, so that Group.SetLocalCopy takes effect between two layers
 	evictedAt ident.Seq  // the commit after which content was last evicted; guarded by working
@@ -50,6 +51,7 @@ const (
 
 // run moves committed layers to the base, the oldest first.
 func (d *destager) run() {
+	defer close(d.ended)
 	for {
 		l, kept := d.await()
 		if l == nil {

@@ -247,7 +247,7 @@ func (s *firstSyncs) loadMap(b *base, listed checkpoint.Map, anySum bool) (store
 	if err != nil {
 		return storedMap{}, fmt.Errorf("base: %w", err)
 	}
-	all, err := firstTodo(b.file, max(cmp.Or(b.size.Load(), size), leaf.BlockSize))
+	all, err := firstTodo(b.allocation(), max(cmp.Or(b.size.Load(), size), leaf.BlockSize))
 	if err != nil {
 		return storedMap{}, fmt.Errorf("base: %w", err)
 	}

@@ -36,7 +36,7 @@ func (b *base) dataFrom(off, end int64) (int64, error) {
 		}
 		// The block has no leaf, as is usual in an adopted image. A hole in the file counts as zeroes, unless a leaf shows that there
 		// should be data.
-		data, err := b.file.NextData(off)
+		data, err := b.allocation().NextData(off)
 		if errors.Is(err, io.EOF) {
 			data, err = end, nil
 		}

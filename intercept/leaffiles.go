@@ -120,7 +120,7 @@ func (b *base) hashAll(t *leaf.Table) (state leaf.State, err error) {
 	}
 	leaves := make([]leaf.Leaf, leaf.PageEntries)
 	for at := int64(0); at < size; {
-		data, hole, err := nextData(b.file, at, size)
+		data, hole, err := nextData(b.allocation(), at, size)
 		if err != nil || data == size {
 			return state, err
 		}

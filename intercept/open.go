@@ -192,6 +192,10 @@ func (g *Group) begin(r *replay) {
 	}
 	g.SetWeight(g.opt.Weight)
 	g.log.Begin(r.top(), r.since)
+	if g.bases.overwritten() {
+		g.Fence(errOverwritten)
+	}
+	g.destager.ended = make(chan struct{})
 	g.workers.Go(g.sealer.run)
 	g.workers.Go(g.destager.run)
 }

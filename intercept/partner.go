@@ -25,7 +25,7 @@ func (c *contentReader) postponeLoss(b *base) bool {
 // reports whether the partner has answered. The blocks must not be destaged meanwhile.
 func (b *base) repairFromPartner(off int64, n int) bool {
 	f, ok := b.file.(wal.MirroredFile)
-	if !ok {
+	if !ok || b.saved.Load() != nil {
 		return false
 	}
 	first := off / leaf.BlockSize

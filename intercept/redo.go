@@ -207,7 +207,7 @@ func (d *baseWriter) finishBlock(b *base, x redoBlock, run []*layer) (bool, erro
 
 // redoWrite durably writes the start of a block, up to its last new byte.
 func (b *base) redoWrite(p []byte, off int64) error {
-	if _, err := b.file.WriteAt(p, off); err != nil {
+	if err := b.repairFileLocked(p, off); err != nil {
 		return fmt.Errorf("base at %d: %w", off, err)
 	}
 	return b.sync()

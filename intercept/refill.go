@@ -24,9 +24,20 @@ const refillBytes = 1 << 20
 // full, so that Leaves reflects the actual data and not the earlier attempt's records. report, which may be nil, receives the
 // progress in bytes over all volumes. A link to an adopted image is not reused, because the image belongs to the user.
 func BeginRestore(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
-	r, err := restore(dir, opt, o, &Restoring{reuse: true})
+	return InPlace{}.BeginRestore(ctx, dir, opt, o, report)
+}
+
+// BeginRestore is like the function BeginRestore, but the volumes that p.Over has start with the content of its bases.
+func (p InPlace) BeginRestore(ctx context.Context, dir string, opt Options, o Origin, report func(done, total int64)) (*Restoring, error) {
+	r, err := restore(dir, opt, o, &Restoring{reuse: true, inPlace: p})
 	if err != nil {
 		return nil, err
+	}
+	if p.Kept == o.Point {
+		if err := r.returnToKept(ctx); err != nil {
+			r.Abort()
+			return nil, err
+		}
 	}
 	done, total := int64(0), int64(0)
 	for _, v := range r.volumes {
@@ -73,7 +84,7 @@ func (r *Restoring) Leaves(volume int, first int64, count int) ([]leaf.Leaf, err
 	}
 	for i, e := range entries {
 		var known bool
-		if out[i], known = e.Leaf(); known {
+		if out[i], known = e.Leaf(); known || e.Bad() {
 			continue
 		}
 		p := make([]byte, leaf.BlockSize)
@@ -142,15 +153,18 @@ func (v *restoringVolume) reread(ctx context.Context, looked func(at int64)) err
 		}
 		off = max(off, data/leaf.BlockSize*leaf.BlockSize)
 		p := buf[:min(int64(len(buf)), v.size-off)]
-		if _, err := v.base.file.ReadAt(p, off); err != nil {
+		_, err = v.base.file.ReadAt(p, off)
+		leaves := leavesOf(p)
+		if unreadable(err) { // the range is fetched, and writing it replaces a bad sector
+			leaves = slices.Repeat([]leaf.Leaf{leaf.Bad}, len(leaves))
+		} else if err != nil {
 			return fmt.Errorf("base at %d: %w", off, err)
 		}
-		leaves := leavesOf(p)
 		if err := v.base.leaves.Store(leaves, off/leaf.BlockSize); err != nil {
 			return err
 		}
 		for i, l := range leaves {
-			v.state = v.state.Replace(v.base.id, uint64(off/leaf.BlockSize)+uint64(i), 0, l)
+			v.replace(off/leaf.BlockSize+int64(i), 0, l)
 		}
 		off += int64(len(p))
 		looked(off)

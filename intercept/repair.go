@@ -143,7 +143,7 @@ func (v *Volume) restoreBlocks(offsets []int64, end int64, save SaveFunc) error 
 		} else if !ok {
 			continue
 		}
-		if _, err := b.file.WriteAt(content[:min(leaf.BlockSize, to-off)], off); err != nil {
+		if err := b.repairFileLocked(content[:min(leaf.BlockSize, to-off)], off); err != nil {
 			return fmt.Errorf("base at %d: %w", off, err)
 		}
 		blocks, leaves = append(blocks, off/leaf.BlockSize), append(leaves, leaf.Of(content))

@@ -18,17 +18,17 @@ var ErrRestored = errors.New("content does not have the state hash of its point"
 
 // Origin is the committed point from which a group is restored.
 type Origin struct {
-	Point   ident.Point
-	Volumes []OriginVolume // at Point, in the order of their creation
+	Point   ident.Point    `json:"point"`
+	Volumes []OriginVolume `json:"volumes"` // at Point, in the order of their creation
 }
 
 // OriginVolume is one volume at an Origin.
 type OriginVolume struct {
-	ID        ident.VolumeID
-	Name      string
-	Size      int64 // bytes
-	BlockSize int   // bytes
-	State     leaf.State
+	ID        ident.VolumeID `json:"id"`
+	Name      string         `json:"name"`
+	Size      int64          `json:"size"`       // bytes
+	BlockSize int            `json:"block_size"` // bytes
+	State     leaf.State     `json:"state"`
 }
 
 // Restoring is a group directory that is being filled from an Origin. It does not become a group until Finish. After a crash,
@@ -43,12 +43,17 @@ type Restoring struct {
 	volumes   []restoringVolume
 	diverged  bool
 	localCopy LocalCopy
+
+	inPlace      InPlace        // zero if every volume has a file of its own
+	inPlaceFiles []*inPlaceFile // by volume
 }
 
 type restoringVolume struct {
-	base  *base
-	size  int64 // bytes
-	state leaf.State
+	base   *base
+	size   int64 // bytes
+	state  leaf.State
+	synced bool
+	blocks int64 // those that are not zero
 }
 
 // RestoreOn durably creates a group in dir with the volumes of o. Each volume adopts its entry in images, whatever that image
@@ -96,12 +101,16 @@ func (r *Restoring) begin() error {
 	if err != nil {
 		return err
 	}
+	open := r.base
+	if r.inPlace.Over != nil {
+		open = r.baseInPlace
+	}
 	for i, v := range r.origin.Volumes {
 		spec := VolumeSpec{Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
 		if err := spec.check(); err != nil {
 			return err
 		}
-		b, err := r.base(uint32(i), &v)
+		b, err := open(uint32(i), &v)
 		if err != nil {
 			return fmt.Errorf("volume %q: %w", v.Name, err)
 		}
@@ -182,6 +191,7 @@ func (r *Restoring) store(volume int, p []byte, off int64, leaves []leaf.Leaf) e
 
 func (r *Restoring) storeLeaves(volume int, off int64, leaves []leaf.Leaf) error {
 	v := &r.volumes[volume]
+	v.synced = false
 	was, err := r.Leaves(volume, off/leaf.BlockSize, len(leaves))
 	if err != nil {
 		return err
@@ -190,27 +200,63 @@ func (r *Restoring) storeLeaves(volume int, off int64, leaves []leaf.Leaf) error
 		return err
 	}
 	for i, l := range leaves {
-		v.state = v.state.Replace(v.base.id, uint64(off/leaf.BlockSize)+uint64(i), was[i], l)
+		v.replace(off/leaf.BlockSize+int64(i), was[i], l)
 	}
 	return nil
 }
 
+// replace accounts for a new leaf of a block.
+func (v *restoringVolume) replace(block int64, was, now leaf.Leaf) {
+	v.state = v.state.Replace(v.base.id, uint64(block), was, now)
+	if was != 0 {
+		v.blocks--
+	}
+	if now != 0 {
+		v.blocks++
+	}
+}
+
+// DataBytes returns the size of the volumes' blocks that are not zero.
+func (r *Restoring) DataBytes() (n int64) {
+	for _, v := range r.volumes {
+		n += v.blocks * leaf.BlockSize
+	}
+	return n
+}
+
 // Finish verifies every volume against the Origin's state hash and makes the content durable. It then turns the directory into
 // a group, on a new timeline that continues from the Origin's point. Use Open to open it. After an error the directory is not a
-// group. A base that fails to sync is removed, because the next sync would report success for the data that was lost.
+// group. A restore in place also needs MoveBases.
 func (r *Restoring) Finish() error {
 	defer r.Abort()
 	if err := r.Complete(); err != nil {
 		return err
 	}
-	for i, v := range r.origin.Volumes {
-		b := r.volumes[i].base
-		if err := errors.Join(b.file.Datasync(), b.leaves.Sync()); err != nil {
-			raw, _ := baseNames(r.dir.path, v.ID)
-			return errors.Join(fmt.Errorf("volume %q: %w", v.Name, err), r.dir.fs.Remove(raw))
+	for i := range r.volumes {
+		if err := r.Sync(i); err != nil {
+			return err
 		}
 	}
 	return r.createGroup()
+}
+
+// Sync makes the content of a volume durable. After an error, r must be aborted, because the next sync would report success for the
+// data that was lost. The base is then removed, unless the restore is in place, which reads it from the disk again.
+func (r *Restoring) Sync(volume int) error {
+	v := &r.volumes[volume]
+	if v.synced {
+		return nil
+	}
+	err := errors.Join(v.base.file.Datasync(), v.base.leaves.Sync())
+	if err == nil {
+		v.synced = true
+		return nil
+	}
+	if r.inPlace.Over == nil {
+		raw, _ := baseNames(r.dir.path, v.base.id)
+		err = errors.Join(err, r.dir.fs.Remove(raw))
+	}
+	return fmt.Errorf("volume %q: %w", r.origin.Volumes[volume].Name, err)
 }
 
 // Diverge makes Finish create a group without a commit, as RestoreOn does. It is for an Origin that is not the provider's newest point.
