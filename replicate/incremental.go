@@ -28,9 +28,10 @@ type IncrementalRestore struct {
 
 	near, fetched int64 // as in Filled
 
-	mu   sync.Mutex // guards the fields below against the concurrent writes of one call
-	into *intercept.Restoring
-	lost []LostBlocks
+	mu     sync.Mutex // guards the fields below against the concurrent writes of one call
+	into   *intercept.Restoring
+	lost   []LostBlocks
+	failed bool // a write or a sync has failed, so the directory must be read again
 }
 
 // NewIncrementalRestore returns an IncrementalRestore. It does no I/O.
@@ -53,7 +54,20 @@ func (s *IncrementalRestore) Advance(ctx context.Context, h Head) error {
 	if err != nil {
 		return err
 	}
-	return s.advance(ctx, origin)
+	if err := s.advance(ctx, origin); err != nil || s.opt.InPlace.Over == nil {
+		return err
+	}
+	err = s.into.Keep(func(o intercept.Origin) error {
+		err := s.opt.Keep(o)
+		if err == nil {
+			s.opt.InPlace.Kept = o.Point
+		}
+		return err
+	})
+	if err != nil {
+		s.Close()
+	}
+	return err
 }
 
 // Finish takes the group over, which fences its current gateway, and turns the directory into that group at its newest
@@ -114,7 +128,7 @@ func (s *IncrementalRestore) advance(ctx context.Context, o intercept.Origin) er
 		return err
 	}
 	if s.into.Complete() == nil { // the new point has the same content
-		s.at = o.Point
+		s.reached(o.Point)
 		return nil
 	}
 	err := s.fill(ctx, o, since)
@@ -125,13 +139,25 @@ func (s *IncrementalRestore) advance(ctx context.Context, o intercept.Origin) er
 		err = s.into.Complete()
 	}
 	if err == nil {
-		s.at = o.Point
+		s.reached(o.Point)
 	}
 	return err
 }
 
+// reached records that the directory contains a point.
+func (s *IncrementalRestore) reached(p ident.Point) {
+	s.at = p
+	if s.opt.InPlace.Over != nil && s.near == 0 {
+		s.near = max(0, s.into.DataBytes()-s.fetched)
+	}
+}
+
 // setTarget makes o the target of the fill, keeping the data that is already in the directory.
 func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) (err error) {
+	if s.failed {
+		s.Close()
+		s.failed = false
+	}
 	if s.into != nil {
 		if err = s.into.Retarget(o); !errors.Is(err, intercept.ErrArgument) {
 			return err
@@ -139,7 +165,11 @@ func (s *IncrementalRestore) setTarget(ctx context.Context, o intercept.Origin) 
 		s.into.Abort() // a volume was added, removed or grown
 		s.into = nil
 	}
-	s.into, err = intercept.BeginRestore(ctx, s.opt.Dir, s.opt.Intercept, o, func(done, total int64) {
+	begin := intercept.BeginRestore
+	if s.opt.InPlace.Over != nil {
+		begin = s.opt.InPlace.BeginRestore
+	}
+	s.into, err = begin(ctx, s.opt.Dir, s.opt.Intercept, o, func(done, total int64) {
 		if s.opt.Report != nil {
 			s.opt.Report(StepRereading, done, total)
 		}
@@ -180,6 +210,10 @@ func (s *IncrementalRestore) fill(ctx context.Context, o intercept.Origin, since
 		s.fetched, s.near = s.fetched+fetched, s.near+near
 		if err != nil && !errors.Is(err, blocksync.ErrMismatch) {
 			return fmt.Errorf("restoring volume %s from %s: %w", v.Name, o.Point, err)
+		}
+		if err := s.into.Sync(i); err != nil {
+			s.failed = true
+			return err
 		}
 	}
 	return nil
@@ -227,9 +261,11 @@ func (s *IncrementalRestore) destination(i int, v intercept.OriginVolume, progre
 }
 
 func (s *IncrementalRestore) write(i int, v intercept.OriginVolume, off, n int64, data []byte) error {
+	needsSpace := data != nil || s.opt.InPlace.Over != nil
 	if data == nil {
 		data = make([]byte, n)
-	} else if s.opt.CheckSpace != nil {
+	}
+	if needsSpace && s.opt.CheckSpace != nil {
 		if err := s.opt.CheckSpace(n); err != nil {
 			return err
 		}
@@ -239,7 +275,9 @@ func (s *IncrementalRestore) write(i int, v intercept.OriginVolume, off, n int64
 	for at := 0; ; { // the point may have blocks that its gateway had lost
 		skip, length := poison.Find(v.ID, data[at:])
 		if length == 0 || !s.skipDamage {
-			return s.into.WriteAt(i, data, off)
+			err := s.into.WriteAt(i, data, off)
+			s.failed = s.failed || err != nil
+			return err
 		}
 		s.noteLostLocked(v.Name, off+int64(at+skip), int64(length))
 		at += skip + length

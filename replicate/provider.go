@@ -51,6 +51,7 @@ type SessionRequest struct {
 	Term        uint64          // newest term that the gateway was granted; 0: unknown
 	Apart       bool            // create the group even if the gateway has another of the same name
 	Images      []chain.Image   // if there are any, the session is granted only if they fit the volumes of the head
+	Force       bool            // with Takeover, do not wait for the present gateway to send its last writes
 	NamesInUse  []string        // the session is refused if a volume of the head has one of these names
 }
 
@@ -79,6 +80,10 @@ type Remote struct {
 	// Ballot returns the ballot that the primary of a pair holds, or nil. It is sent with each request for a session, which fails with
 	// rpc.ErrOutvoted once the partner has taken over. Ballot may be nil. Set it before the first call.
 	Ballot func() *rpc.Ballot
+
+	// OnHandover is called when a reply says that another gateway waits for the group. It must not block, and may be nil. Set it before
+	// the first call.
+	OnHandover func()
 
 	client *rpc.Client
 	calls  rpc.ProviderClient
@@ -109,6 +114,7 @@ func (r *Remote) OpenSession(ctx context.Context, q SessionRequest) (Session, er
 		Images:      fromImages(q.Images),
 		NamesInUse:  q.NamesInUse,
 		Ballot:      r.ballot(),
+		Force:       q.Force,
 	})
 	if err != nil {
 		return Session{}, err
@@ -188,7 +194,21 @@ func (r *Remote) HasPack(ctx context.Context, group ident.GroupID, term uint64, 
 func (r *Remote) CheckSession(ctx context.Context, group ident.GroupID, term uint64, head ident.Point) error {
 	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, KnownHead: rpc.FromPoint(head)})
 	r.stuck.Store(group, reply.GetStuck())
+	r.noteHandover(reply.GetHandoverWanted())
 	return err
+}
+
+func (r *Remote) noteHandover(wanted bool) {
+	if wanted && r.OnHandover != nil {
+		r.OnHandover()
+	}
+}
+
+// ReportHandover tells the leader that this gateway holds its hosts' writes and, with drained, that all earlier ones are committed.
+// It reports whether another gateway still waits for the group. The error is rpc.ErrStaleTerm once that gateway has taken it.
+func (r *Remote) ReportHandover(ctx context.Context, group ident.GroupID, term uint64, drained bool) (wanted bool, _ error) {
+	reply, err := r.calls.HavePacks(ctx, &rpc.HavePacksRequest{Group: group.UUID[:], Term: term, Draining: true, Drained: drained})
+	return reply.GetHandoverWanted(), err
 }
 
 func (r *Remote) Commit(ctx context.Context, term uint64, c *chain.Commit, inline []pack.Pack) (uint64, error) {
@@ -204,5 +224,6 @@ func (r *Remote) Commit(ctx context.Context, term uint64, c *chain.Commit, inlin
 		return 0, err
 	}
 	r.stuck.Store(c.Group, reply.GetStuck())
+	r.noteHandover(reply.GetHandoverWanted())
 	return reply.GetNumber(), nil
 }

@@ -33,6 +33,13 @@ type RestoreOptions struct {
 	// returns false if it cannot. A block from Near is used only if its hash matches the point's leaf.
 	Near func(v ident.VolumeID, p []byte, off int64) bool
 
+	// InPlace is optional. With it, Keep must durably store each point that IncrementalRestore.Advance has completed.
+	InPlace intercept.InPlace
+	Keep    func(intercept.Origin) error
+
+	// Force takes the group without waiting for its gateway to send its last writes.
+	Force bool
+
 	// HashesOnly restores no content, and makes the group keep intercept.HashesOnly. It must then be protected as the copy of a VM.
 	HashesOnly bool
 
@@ -61,7 +68,7 @@ const (
 // Filled is the result of a Restore or an IncrementalRestore.
 type Filled struct {
 	Point   ident.Point
-	Near    int64 // bytes that came from RestoreOptions.Near
+	Near    int64 // bytes that came from RestoreOptions.Near, or were in place already
 	Fetched int64 // bytes that came from the provider
 
 	Unreadable ident.Point // the newest point, if the provider could not read it and Point is an earlier one
@@ -175,6 +182,7 @@ func takeForRestore(ctx context.Context, opt RestoreOptions, holder ident.UUID) 
 	session, err := opt.Provider.OpenSession(ctx, SessionRequest{
 		Group: opt.Group, GroupName: opt.GroupName, Gateway: opt.Gateway, GatewayName: opt.GatewayName,
 		Cluster: opt.Cluster, Takeover: true, Replace: true, Holder: holder, Images: opt.Images, NamesInUse: opt.NamesInUse,
+		Force: opt.Force,
 	})
 	if err != nil {
 		return session, intercept.Origin{}, fmt.Errorf("taking the group: %w", err)

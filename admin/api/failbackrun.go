@@ -25,7 +25,7 @@ const (
 // FailbackScope selects the machines of a failback. Exactly one field is set.
 type FailbackScope struct {
 	Plan    string `json:"plan,omitempty" doc:"all machines of this recovery plan that run at the standby site"`
-	Machine string `json:"machine,omitempty" doc:"one machine, in place of a plan"`
+	Machine string `json:"machine,omitempty" doc:"one machine, in place of a plan; a request also accepts the name of a group, a volume or a plan"`
 }
 
 // Title returns "plan NAME" or "machine NAME".
@@ -44,7 +44,7 @@ func (s FailbackScope) Command() string {
 	return "weir failback " + shell.Word(s.Machine)
 }
 
-// Find returns the failback of the scope in a list.
+// Find returns the failback of the scope in a list. If no machine has the name, it may be that of a plan, a group or a volume.
 func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 	missing := fmt.Errorf("%w: this daemon has no part in a failback of %s", ErrNotFound, s.Title())
 	for _, r := range runs {
@@ -54,6 +54,25 @@ func (s FailbackScope) Find(runs []FailbackRun) (FailbackRun, error) {
 		if r.Ended.IsZero() && slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return m.Name == s.Machine }) {
 			return FailbackRun{}, Advise(missing, "%s", Step("the machine returns together with its plan", r.Command()+" --status"))
 		}
+	}
+	var named []FailbackRun
+	var commands []string
+	for _, r := range runs {
+		has := slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return slices.Contains(m.Aliases, s.Machine) })
+		switch {
+		case s.Machine != "" && r.Plan == s.Machine:
+			return r, nil
+		case has && r.Plan != "" && r.Ended.IsZero():
+			return FailbackRun{}, Advise(missing, "%s", Step("it returns together with its plan", r.Command()+" --status"))
+		case has && r.Plan == "" && (len(named) == 0 || r.Ended.IsZero()):
+			named, commands = append(named, r), append(commands, r.Command()+" --status")
+		}
+	}
+	if len(named) > 1 {
+		return FailbackRun{}, Advise(fmt.Errorf("%w: %q is ambiguous", ErrConflict, s.Machine), "%s", Step("use one of these names", commands...))
+	}
+	if len(named) == 1 {
+		return named[0], nil
 	}
 	return FailbackRun{}, Advise(missing, "%s", Step("to start one, run at a provider node", s.Command()))
 }
@@ -84,7 +103,7 @@ type FailbackCancel struct {
 	Force bool `json:"force,omitempty" doc:"at a node: give up at any stage, and leave all machines as they are"`
 }
 
-// FailbackRun is the return of VMs from the standby site to their original hosts.
+// FailbackRun is the return of VMs and attached volumes from the standby site to their original hosts.
 type FailbackRun struct {
 	ID string `json:"id"`
 	FailbackScope
@@ -113,9 +132,45 @@ var stageTexts = map[string]string{
 	StageDone:     "the machines run at home, and are protected",
 }
 
+var servedStageTexts = map[string]string{
+	StageWaiting:  "the volumes are still served at the standby site",
+	StageCopying:  "the volumes are still served at the standby site",
+	StageHeld:     "the volumes at home are kept up to date",
+	StageStopping: "the volumes are handed over when their hosts have detached",
+	StageStarting: "the volumes are being opened at home",
+	StageCleaning: "the volumes are served at home",
+	StageDone:     "the volumes are served at home, and are protected",
+}
+
+// OnlyVolumes reports whether the failback returns attached volumes and no VM.
+func (r FailbackRun) OnlyVolumes() bool {
+	return len(r.Machines) > 0 && !slices.ContainsFunc(r.Machines, func(m FailbackMachine) bool { return !m.Served })
+}
+
+// HostSteps says what an operator must do for attached volumes at the present stage.
+func (r FailbackRun) HostSteps() (steps []string) {
+	for _, m := range r.Machines {
+		switch {
+		case !m.Served || m.LeftOut != "":
+		case slices.Contains(m.Finished, "start"):
+			steps = append(steps, Step("attach the hosts of "+m.Name+" at gateway "+m.Home+"; for their commands, run there", "weir volume attach VOLUME"))
+		case r.Stage == StageCanceled && len(m.Finished) > 0:
+			steps = append(steps, Step("gateway "+m.Home+" keeps the data that it has fetched for the next failback; to discard that data, run there",
+				FailbackScope{Machine: m.Name}.Command()+" --undo"))
+		case m.Hosts != "" && m.Error == "" && r.Reason == "":
+			steps = append(steps, "at the standby site, "+m.Hosts+"; the stage stopping waits until the hosts have detached")
+		}
+	}
+	return steps
+}
+
 // Text returns the stage and its meaning.
 func (r FailbackRun) Text() string {
-	text := r.Stage + "; " + stageTexts[r.Stage] + r.Reason
+	texts := stageTexts
+	if r.OnlyVolumes() {
+		texts = servedStageTexts
+	}
+	text := r.Stage + "; " + texts[r.Stage] + r.Reason
 	if names := r.LeftOut(); len(names) > 0 && r.Reason == "" {
 		text += "; left at the standby site: " + strings.Join(names, ", ")
 	}
@@ -154,6 +209,10 @@ type FailbackMachine struct {
 	Error    string       `json:"error,omitempty" doc:"why a task has failed; it is retried"`
 	Unsent   UnsentWrites `json:"unsent,omitzero"`
 	LeftOut  string       `json:"left_out,omitempty" doc:"why it stays at the standby site, although the other machines return"`
+
+	Served  bool     `json:"served,omitempty" doc:"it is a group of attached volumes"`
+	Aliases []string `json:"aliases,omitempty" doc:"the names of its group and its volumes"`
+	Hosts   string   `json:"hosts,omitempty" doc:"describes the hosts that were last seen using its volumes at the standby site"`
 }
 
 // UnsentWrites are the blocks in which a machine's original images differed from a snapshot before a failback overwrote them.

@@ -38,7 +38,9 @@ func failbackPath(s api.FailbackScope) string {
 	return "/failback?machine=" + url.QueryEscape(s.Machine)
 }
 
-func canFailBack(m api.MachineStatus) bool { return m.Away && m.Kind == api.SourceVM }
+func canFailBack(m api.MachineStatus) bool {
+	return m.Away && (m.Kind == api.SourceVM || m.Live.ServedBy != "")
+}
 
 // failbackActions says what the viewer can do next. It has no changing figures, so that a form is not replaced while it is filled in.
 type failbackActions struct {
@@ -106,7 +108,7 @@ func latestFailback(runs []api.FailbackRun, scope api.FailbackScope) *api.Failba
 	return nil
 }
 
-// awayMachines returns the VMs of a scope that are at the standby site.
+// awayMachines returns the VMs and the attached volumes of a scope that are at the standby site.
 func awayMachines(list api.MachineList, scope api.FailbackScope) (away []api.MachineStatus) {
 	for _, m := range list.Items {
 		if canFailBack(m) && (m.Name == scope.Machine || scope.Plan != "" && m.Plan == scope.Plan) {

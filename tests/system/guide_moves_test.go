@@ -37,7 +37,6 @@ func startMoveSites(t *testing.T, ctx context.Context, name string, sections ...
 		page.On("gw1", s.gateway.Data)
 		page.On("gw2", s.gw2.Data)
 		page.Replace("/srv/standby", s.page.Dir)
-		page.Replace("gw2.example:8480", s.gw2.Addresses.Admin)
 	}
 	qemuBlock(t, ctx, "write", nbdURI(s.gateway, "web"), 0, 1)
 	waitDisks(t, ctx, s.gateway, "web")
@@ -48,7 +47,9 @@ func startMoveSites(t *testing.T, ctx context.Context, name string, sections ...
 func (s moveSites) comesBack(t *testing.T, ctx context.Context) {
 	t.Helper()
 	qemuBlock(t, ctx, "write", nbdURI(s.gw2, "web"), 2, 3)
-	s.back.Run("migrate failback")
+	s.back.Run("--hold")
+	s.back.Run("--yes")
+	s.back.Run("weir failback web")
 	for block := range 3 {
 		qemuBlock(t, ctx, "read", nbdURI(s.gateway, "web"), block, byte(block+1))
 	}

@@ -28,6 +28,9 @@ func (gw *Gateway) loadEntries() error {
 	defer gw.groups.BeginChange()()
 	main := group.NewEntry(gw.shared, api.DefaultGroup, gw.proc.Started)
 	gw.groups.AddLocked(main)
+	if main.Record.Get().Deleted != nil {
+		_ = gw.eraseMainLocked(main) // the entry records a failure
+	}
 	files, err := os.ReadDir(filepath.Join(gw.proc.Config.Data, group.RecordsDir))
 	if errors.Is(err, os.ErrNotExist) {
 		main.Home.RecordRuledVolumes()

@@ -70,6 +70,16 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 			return d, err
 		}
 		d.Group = from.String()
+		release, refusal := gw.shared.Access.Guard(ctx, "is being restored", entry.Home.VolumeIDs()...)
+		if refusal != nil {
+			return d, refusal
+		}
+		entry.Home.AfterOpening(release)
+		defer func() {
+			if err != nil {
+				release()
+			}
+		}()
 	}
 	if g := was.Group; g != nil {
 		if a.Act == api.ActTakeover {
@@ -102,6 +112,10 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
 	if g := was.Group; g != nil {
+		if op, returning := g.Gate.InProgress(gate.MachineFailback); returning && g.Protector() == nil {
+			text, advice := op.Describe(g.Name)
+			return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", advice)
+		}
 		return g.CheckDecision(a)
 	}
 	if was.Err == nil || entry.Unreadable || a.Act != api.ActRestore {
@@ -123,7 +137,7 @@ func (gw *Gateway) recordDecision(entry *group.Entry, was *group.EntryState, a a
 	}
 	err = entry.Record.Change(func(f *group.Record) {
 		f.Decide(group.Act(a.Act), from, a.Disks)
-		f.Holder = ident.UUID{}
+		f.Holder, f.Force = ident.UUID{}, a.Force
 		f.TrustDisks, f.Filled, f.Volumes = a.TrustDisks, "", slices.Concat(f.Volumes, coming)
 		if g := was.Group; g != nil && a.Act != api.ActTakeover && errors.Is(g.Diverged.Get(), rpc.ErrForeign) {
 			f.Cluster = ident.ClusterID{}
@@ -203,7 +217,8 @@ func (gw *Gateway) checkSameHistory(ctx context.Context, g *group.Group) error {
 		return nil
 	}
 	return api.Advise(fmt.Errorf("%w: group %s was not taken over, because the cluster has points that are not in this gateway's history", api.ErrConflict, g.Name),
-		"continue from the cluster's newest point with: weir group restore%s; or replace it by this gateway's content with: weir group overwrite%[1]s", api.GroupArgument(g.Name))
+		"bring the group back with weir failback; or continue from the cluster's newest point with: weir group restore%s; "+
+			"or replace it by this gateway's content with: weir group overwrite%[1]s", api.GroupArgument(g.Name))
 }
 
 // checkNotSmaller refuses an overwrite if a volume has grown in the cluster. While the cluster is unreachable, the decision is

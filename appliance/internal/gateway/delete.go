@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/internal/protection"
 	"github.com/weirstor/weir/intercept/durable/recordfile"
 )
@@ -27,7 +28,7 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if entry.Name == api.DefaultGroup {
+	if entry.Name == api.DefaultGroup && !gw.heldElsewhere(entry) {
 		return fmt.Errorf("%w: group %s is the default group, and cannot be deleted", api.ErrConflict, entry.Name)
 	}
 	defer entry.BeginDecision()()
@@ -40,6 +41,11 @@ func (gw *Gateway) DeleteGroup(ctx context.Context, name string) error {
 			return err
 		}
 		g.AwaitRegistration(ctx)
+		if restore.Overwritten(g.Home) { // an adopted disk must not stay partly overwritten
+			if err := restore.FollowerOf(g).Undo(ctx); err != nil {
+				return err
+			}
+		}
 	}
 	if !gw.enter() {
 		return apierr.ErrStopping
@@ -73,6 +79,9 @@ func (gw *Gateway) remove(ctx context.Context, entry *group.Entry, was *group.En
 			gw.proc.Log.Warn("a deleted group was not closed cleanly", "group", g.Name, "error", err)
 		}
 		entry.Home.PurgeIfEmpty(ctx, was.ID)
+	}
+	if entry.Name == api.DefaultGroup {
+		return gw.resetMain(entry)
 	}
 	defer gw.groups.BeginChange()()
 	return gw.eraseLocked(entry)
@@ -149,11 +158,10 @@ func (gw *Gateway) recordDeletion(entry *group.Entry, was *group.EntryState, kin
 	return nil
 }
 
-// eraseLocked removes the files of a closed group whose deletion is recorded.
-func (gw *Gateway) eraseLocked(entry *group.Entry) error {
-	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not recreate the record
-	text, gone := "group "+entry.Name+" was deleted", []string{entry.Home.RestoringDir(), entry.Home.RebasedDir(), entry.Home.MigrationDir()}
-	var err error
+// eraseDirs removes the directories of a closed group whose deletion is recorded, and those in more. It returns the text of the event.
+func (gw *Gateway) eraseDirs(entry *group.Entry, more ...string) (text string, err error) {
+	text = "group " + entry.Name + " was deleted"
+	gone := append([]string{entry.Home.RestoringDir(), entry.Home.RebasedDir()}, more...)
 	if aside := entry.Record.Get().Deleted.Aside; aside == "" {
 		gone = slices.Insert(gone, 0, entry.Home.Dir())
 	} else {
@@ -165,6 +173,13 @@ func (gw *Gateway) eraseLocked(entry *group.Entry) error {
 			err = errors.Join(gw.proc.Files.RemoveAll(path), unlessMissing(gw.proc.Files.FS().SyncDir(filepath.Dir(path))))
 		}
 	}
+	return text, err
+}
+
+// eraseLocked removes the files and the entry of a closed group whose deletion is recorded.
+func (gw *Gateway) eraseLocked(entry *group.Entry) error {
+	entry.Record.Refuse(fmt.Errorf("%w: group %q was deleted", api.ErrNotFound, entry.Name)) // a late call must not recreate the record
+	text, err := gw.eraseDirs(entry, entry.Home.MigrationDir())
 	if err == nil {
 		err = recordfile.File(entry.Home.RecordPath()).Remove(gw.proc.Files)
 	}

@@ -131,10 +131,12 @@ func (gw *Gateway) open(ctx context.Context, entries ...*group.Entry) error {
 			errs[i] = errProtectionLost(g)
 		}
 		if errs[i] == nil {
-			errs[i] = g.Start(ctx, migration.Resume, restore.ResumeFailback, protection.Watch)
+			errs[i] = g.Start(ctx, migration.Resume, restore.ResumeFailback, protection.Watch, group.AnswerHandovers)
 		}
+		entries[i].Home.EndOpening()
 		if errs[i] == nil {
 			entries[i].Serve(g)
+			_ = gw.proc.Files.RemoveAll(g.Home.ReplacedDir()) // the next opening tries again
 			return
 		}
 		if g != nil {

@@ -46,7 +46,7 @@ func (g *Group) act(f Record) replicate.Act {
 		return replicate.Takeover
 	}
 	// A setting applies to every group at every start, so it must not undo a cutover or a failover.
-	if left := f.ReadOnly != nil && (errors.Is(f.ReadOnly.err(), errFailedOver) || errors.Is(f.ReadOnly.err(), ErrMoved)); g.Proc.Config.Takeover && !left {
+	if left := f.ReadOnly != nil && (errors.Is(f.ReadOnly.err(), errFailedOver) || errors.Is(f.ReadOnly.err(), ErrMoved)); g.Proc.Config.Takeover && !left && f.InPlace == nil {
 		return replicate.Takeover
 	}
 	return replicate.None
@@ -56,6 +56,7 @@ func (g *Group) act(f Record) replicate.Act {
 func (f *Record) Decide(act Act, from ident.GroupID, disks map[string]string) {
 	f.Act, f.From, f.Disks, f.Taken, f.Placing = act, from, disks, false, false
 	f.Arrival.Noted = false
+	f.Force = false
 	f.decisions++
 }
 

@@ -29,6 +29,7 @@ type Home struct {
 	Traffic    rpc.Traffic // counts and limits the group's connections to the cluster
 	Similar    Similar     // set only while an adoption opens the group
 
+	afterOpening  atomic.Pointer[func()]
 	roundInterval atomic.Int64 // see SetRoundInterval
 }
 

@@ -96,10 +96,16 @@ func (g *Group) shipperEnded(err error) {
 		g.Event("error", "replication.stopped", "replication has stopped: "+err.Error())
 		return
 	}
-	if known := g.Diverged.Get(); known != nil { // the reason has already been reported
+	g.fenceTaken(err)
+}
+
+// fenceTaken makes the group read-only, and records and reports the reason, unless one is known already.
+func (g *Group) fenceTaken(err error) {
+	if g.Diverged.Get() != nil {
 		return
 	}
 	g.Diverged.Set(err)
+	g.Path.Fence(err)
 	g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v", g.Name, err))
 	if err := g.RecordReadOnly(err); err != nil {
 		g.Event("error", "group.read_only", "cannot record that the group is read-only: "+err.Error())
@@ -149,6 +155,10 @@ func (g *Group) explainReadOnly(err error) (why, action string) {
 		why = "another gateway has taken over the group"
 		if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); seen != nil && seen.GetGatewayName() != g.Proc.CertName {
 			why = "gateway " + seen.GetGatewayName() + " has taken over the group"
+			if g.Protector() == nil {
+				scope := api.FailbackScope{Machine: describe.GroupName(seen)}
+				action = api.Steps(api.Step("to bring it back with all of its writes, run at a provider node and then here", scope.Command()), action)
+			}
 		}
 	}
 	return why, action
@@ -195,7 +205,7 @@ func divergenceAdvice(group string, err error) string {
 		return chooseSide(quoted)
 	}
 	return api.Steps(api.Step("if the other gateway is gone and nothing was written through it", "weir group takeover"+quoted),
-		api.Step("to continue from the other gateway's last recovery point", "weir group restore"+quoted))
+		api.Step("to fetch the group into a second copy, and take it from the other gateway's hosts", "weir group restore"+quoted))
 }
 
 // chooseSide returns the advice for a gateway and a cluster whose contents differ. quoted is the result of api.GroupArgument.

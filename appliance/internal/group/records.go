@@ -57,7 +57,9 @@ type Record struct {
 	Filled     string            `json:"filled,omitempty"`      // if set, a failback has filled the restore directory, and this summarizes it
 	Placing    bool              `json:"placing,omitempty"`     // a restore has set the old directory aside, so the group's directory is the new one, if it exists
 	Failback   *ident.GroupID    `json:"failback,omitempty"`    // the cluster's group that a failback is bringing back
-	ReadOnly   *readOnly         `json:"read_only,omitempty"`   // why the group is read-only until an operator decides
+	InPlace    *InPlace          `json:"in_place,omitempty"`
+	Force      bool              `json:"force,omitempty"`     // Act does not wait for the last writes of the present gateway
+	ReadOnly   *readOnly         `json:"read_only,omitempty"` // why the group is read-only until an operator decides
 	Branches   []Branch          `json:"branches,omitempty"`
 	Owed       []string          `json:"owed,omitempty"` // hooks that must still run to resume the applications
 	Deleted    *Deletion         `json:"deleted,omitempty"`

@@ -19,25 +19,26 @@ var errFailedOver = fmt.Errorf("it was failed over, which the setting takeover d
 
 // provider returns the connection through which the shipper opens its sessions.
 func (g *Group) provider(f Record) replicate.Provider {
+	h := newHandovers(g, f.Force && f.Act != ActNone)
 	if f.Act == ActNone && g.act(f) == replicate.Takeover {
-		return unattendedTakeover{g.Remote, rpc.NewProviderClient(g.client)}
+		return unattendedTakeover{h, rpc.NewProviderClient(g.client)}
 	}
-	return g.Remote
+	return h
 }
 
 // unattendedTakeover is a provider that takes a group from another gateway, but never from a failover.
 type unattendedTakeover struct {
-	*replicate.Remote
+	*handovers
 	calls rpc.ProviderClient
 }
 
 func (t unattendedTakeover) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
 	if !q.Takeover {
-		return t.Remote.OpenSession(ctx, q)
+		return t.handovers.OpenSession(ctx, q)
 	}
 	// The group may be this gateway's already. Otherwise the refusal shows that the cluster has a leader, and so a current status.
 	q.Takeover = false
-	if s, err := t.Remote.OpenSession(ctx, q); !errors.Is(err, rpc.ErrOwned) && !errors.Is(err, rpc.ErrForgotten) {
+	if s, err := t.handovers.OpenSession(ctx, q); !errors.Is(err, rpc.ErrOwned) && !errors.Is(err, rpc.ErrForgotten) {
 		return s, err
 	}
 	st, err := t.calls.Status(ctx, &rpc.StatusRequest{Only: q.Group.UUID[:]})
@@ -52,7 +53,7 @@ func (t unattendedTakeover) OpenSession(ctx context.Context, q replicate.Session
 		return replicate.Session{}, fmt.Errorf("%w: the node does not know the group's owner yet", rpc.ErrNoQuorum)
 	}
 	q.Takeover = true
-	return t.Remote.OpenSession(ctx, q)
+	return t.handovers.OpenSession(ctx, q)
 }
 
 // powerOffGrace is how long a node may take to notice that a machine was shut down.

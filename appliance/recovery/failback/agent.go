@@ -220,7 +220,10 @@ func (a *Agent) do(ctx context.Context, at *attempt) (Result, error) {
 			stepLocked()
 		}
 		at.update.Done, at.update.Total = p.Done, p.Total
-		if time.Since(began) > progressInterval && at.update.Error != "" { // the retry has got past the error
+		if at.order.Task == Stop { // it reports the hosts for which it waits
+			at.urgent = at.urgent || at.update.Error != p.Waiting
+			at.update.Error = p.Waiting
+		} else if time.Since(began) > progressInterval && at.update.Error != "" { // the retry has got past the error
 			at.update.Error, at.urgent = "", true
 		}
 	})
@@ -241,11 +244,16 @@ func (a *Agent) finish(at *attempt, result Result, err error) {
 	case errors.Is(err, ErrUnauthorized):
 		at.update.Unauthorized = true
 	default:
-		at.update.Error = err.Error()
-		if advice := api.ProblemOf(err).Action; !strings.Contains(at.update.Error, advice) {
-			at.update.Error += "; " + advice
-		}
+		at.update.Error = ErrorText(err)
 	}
 	at.delay = retryDelays.Next(at.delay)
 	at.retryAt = time.Now().Add(at.delay)
+}
+
+// ErrorText returns an error with its advice.
+func ErrorText(err error) string {
+	if advice := api.ProblemOf(err).Action; !strings.Contains(err.Error(), advice) {
+		return err.Error() + "; " + advice
+	}
+	return err.Error()
 }

@@ -61,6 +61,13 @@ func (r *Record) unauthorized() (gateways []string) {
 	return slices.Compact(gateways)
 }
 
+func (r *Record) downtimeText() string {
+	if slices.ContainsFunc(r.Machines, func(m *Machine) bool { return !m.Served }) {
+		return "to shut the machines down and start them at home"
+	}
+	return "to move the volumes home as soon as their hosts have detached"
+}
+
 // describe returns the failback with the machines that the caller may see.
 func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 	out := api.FailbackRun{ID: r.ID, FailbackScope: r.FailbackScope, Node: r.Node, Stage: r.stage(), Reason: r.reason(), Started: r.Started, Ended: r.Ended}
@@ -68,7 +75,7 @@ func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 		out.WaitsFor = gateways
 		out.Action = api.Step("to authorize the failback, run at "+english.PluralWord(len(gateways), "gateway", "")+" "+english.WordSeries(gateways, "and"), r.Command())
 	} else if out.Stage == api.StageHeld {
-		out.Action = api.Step("to shut the machines down and start them at home, run at node "+r.Node, r.Command())
+		out.Action = api.Step(r.downtimeText()+", run at node "+r.Node, r.Command())
 	} else {
 		out.Action = r.retreatAction(now)
 	}
@@ -86,7 +93,7 @@ func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 }
 
 func (r *Record) describeMachine(m *Machine, now time.Time) api.FailbackMachine {
-	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent}
+	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent, Served: m.Served, Aliases: m.Aliases, Hosts: m.Hosts}
 	if r.isLeftOut(m) {
 		out.LeftOut = m.Blocked
 		return out
@@ -97,7 +104,7 @@ func (r *Record) describeMachine(m *Machine, now time.Time) api.FailbackMachine 
 		} else if due := r.due(m, t.role, now); due != nil && due.name == t.name && r.Ended.IsZero() {
 			a := m.Activity[t.role]
 			if out.Progress.What == "" {
-				out.Progress = api.Progress{What: t.text, Done: a.Done, Total: a.Total, Unit: "bytes"}
+				out.Progress = api.Progress{What: t.textFor(m), Done: a.Done, Total: a.Total, Unit: "bytes"}
 			}
 			if a.Error != "" && out.Error == "" {
 				out.Error = r.daemon(m, t.role).String() + ": " + a.Error
@@ -112,7 +119,7 @@ func (r *Record) unfinished(now time.Time) string {
 	for _, m := range r.Machines {
 		for _, role := range roles {
 			if t := r.due(m, role, now); t != nil && t.name != Follow {
-				return strings.TrimSuffix("for machine "+m.Name+", "+r.daemon(m, role).String()+" was still "+t.text+": "+m.Activity[role].Error, ": ")
+				return strings.TrimSuffix("for machine "+m.Name+", "+r.daemon(m, role).String()+" was still "+t.textFor(m)+": "+m.Activity[role].Error, ": ")
 			}
 		}
 	}

@@ -1,4 +1,5 @@
-// Package failback decides the order in which VMs return from the standby site to their original hosts.
+// Package failback decides the order in which VMs and attached volumes return from the standby site. A group of attached volumes
+// counts as a machine that is Served: its hosts detach where a VM shuts down, and it becomes writable where a VM starts.
 //
 // A failback is one [Record] in Raft. It lists the finished tasks of each machine, and the table in tasks.go says which tasks are due
 // next, and for whom: a provider node, the gateway that protects the machine at the standby site, or the gateway at home. Each of these

@@ -41,8 +41,8 @@ type Guests interface {
 	// Round returns a committed point that has all writes before the call.
 	Round(ctx context.Context, p Permit) (api.Point, error)
 	Power(ctx context.Context, p Permit) (Power, error)
-	// Stop returns when the guest has shut down, and disables its autostart.
-	Stop(ctx context.Context, p Permit) error
+	// Stop returns when the guest has shut down, and disables its autostart. It reports what an operator must do for that.
+	Stop(ctx context.Context, p Permit, report func(api.Progress)) error
 	// Seal powers the VM off, and returns a committed point that has all of its writes.
 	Seal(ctx context.Context, p Permit) (api.Point, error)
 	// Resume returns the VM to p.Power.
@@ -59,10 +59,28 @@ type Gateway struct {
 	Images  Images
 	Guests  Guests
 
+	// These replace Images and Guests for attached volumes.
+	HomeVolumes    Images
+	StandbyVolumes Guests
+
 	mu        sync.Mutex         // held while a permit is replaced
 	busy      map[string]*work   // by group
 	rechecked map[string]string  // by group, the failback in which Images.Recheck has succeeded since the end of the hold
 	refused   map[string]refusal // by group
+}
+
+func (g *Gateway) images(p Permit) Images {
+	if p.Served {
+		return g.HomeVolumes
+	}
+	return g.Images
+}
+
+func (g *Gateway) guests(served bool) Guests {
+	if served {
+		return g.StandbyVolumes
+	}
+	return g.Guests
 }
 
 // refusal is the reason why an authorization has left a machine out.
@@ -130,8 +148,11 @@ func (g *Gateway) Permit(o Order, d Domain) error {
 		return g.Permits.Store(earlier)
 	}
 	d.Create = d.Create || earlier.Domain.Create
+	if !o.Served {
+		o.Aliases = nil // earlier releases refuse a permit with unknown fields
+	}
 	return g.Permits.Store(Permit{Failback: o.Failback, Group: o.Group, Machine: o.GroupName, Name: o.Name, Plan: o.Plan, Role: o.Role,
-		Domain: d, Phase: granted, Unsent: earlier.Unsent})
+		Domain: d, Phase: granted, Unsent: earlier.Unsent, Served: o.Served, Aliases: o.Aliases})
 }
 
 // Refuse makes the tasks of an order fail with cause until it has a permit, so that the other machines need not wait for one.
@@ -195,7 +216,7 @@ func (g *Gateway) Execute(ctx context.Context, o Order, report func(api.Progress
 	ctx, release := g.acquire(ctx, o.Group, false)
 	defer release()
 	if o.Task == Compare && o.Role == AtStandby && !g.Permitted(o) {
-		d, planned, err := g.Guests.Find(ctx, o)
+		d, planned, err := g.guests(o.Served).Find(ctx, o)
 		if err == nil && planned {
 			err = g.Permit(o, d)
 		}
@@ -240,7 +261,7 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 	switch o.Task {
 	case Save:
 		if p.Phase == granted {
-			p.Unsent, err = g.Images.Save(ctx, p, o.Base, report)
+			p.Unsent, err = g.images(p).Save(ctx, p, o.Base, report)
 		}
 		return Result{Unsent: p.Unsent}, g.enterAfter(err, p, saved)
 	case Copy:
@@ -251,30 +272,30 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 		if o.Hold {
 			g.swapRechecked(p.Group, "")
 		}
-		err = g.Images.Sync(ctx, p, api.Point{}, report)
+		err = g.images(p).Sync(ctx, p, api.Point{}, report)
 	case Finish:
 		if p.Phase == saved {
-			err = g.enterAfter(g.Images.Sync(ctx, p, o.Last, report), p, complete)
+			err = g.enterAfter(g.images(p).Sync(ctx, p, o.Last, report), p, complete)
 		}
 	case Start:
 		if p.Phase == complete {
-			err = g.enterAfter(g.Images.Release(ctx, p, o.Running), p, started)
+			err = g.enterAfter(g.images(p).Release(ctx, p, o.Running), p, started)
 		}
 	case Adopt:
-		err = g.Images.Adopt(ctx, p, report)
+		err = g.images(p).Adopt(ctx, p, report)
 		p.Unsent, p.Domain.Create = api.UnsentWrites{}, false // only a canceled failback passes them on to the next one
 		err = g.enterAfter(err, p, ended)
 	case Retract:
 		running := p.Phase == started
 		if !running {
-			running, err = g.Images.Retract(ctx, p)
+			running, err = g.images(p).Retract(ctx, p)
 		}
 		if running || err != nil {
 			return Result{Running: running}, err
 		}
 		fallthrough
 	case Withdraw:
-		g.Images.Unpin(p)
+		g.images(p).Unpin(p)
 		err = g.enter(p, ended)
 	}
 	return Result{}, err
@@ -284,11 +305,11 @@ func (g *Gateway) atHome(ctx context.Context, o Order, p Permit, report func(api
 // so that two large machines cannot keep each other waiting forever.
 func (g *Gateway) catchUp(ctx context.Context, p Permit, report func(api.Progress)) error {
 	rechecked := g.swapRechecked(p.Group, "") == p.Failback
-	err := g.Images.Preflight(ctx, p)
+	err := g.images(p).Preflight(ctx, p)
 	if err == nil && !rechecked {
 		began := time.Now()
-		if err = g.Images.Recheck(ctx, p, report); err == nil && time.Since(began) > time.Minute {
-			err = g.Images.Preflight(ctx, p)
+		if err = g.images(p).Recheck(ctx, p, report); err == nil && time.Since(began) > time.Minute {
+			err = g.images(p).Preflight(ctx, p)
 		}
 	}
 	if err == nil {
@@ -314,7 +335,7 @@ const shortSync = 2 * time.Second
 func (g *Gateway) converge(ctx context.Context, p Permit, report func(api.Progress)) error {
 	for previous := time.Duration(0); ; {
 		began := time.Now()
-		err := g.Images.Sync(ctx, p, api.Point{}, report)
+		err := g.images(p).Sync(ctx, p, api.Point{}, report)
 		took := time.Since(began)
 		if err != nil || took < shortSync || previous > 0 && took > previous*9/10 {
 			return err
@@ -324,30 +345,31 @@ func (g *Gateway) converge(ctx context.Context, p Permit, report func(api.Progre
 }
 
 func (g *Gateway) atStandby(ctx context.Context, o Order, p Permit, report func(api.Progress)) (result Result, err error) {
+	guests := g.guests(p.Served)
 	switch o.Task {
 	case Compare:
-		err = g.Guests.Compare(ctx, p, report)
+		err = guests.Compare(ctx, p, report)
 	case Round:
-		_, err = g.Guests.Round(ctx, p)
+		_, err = guests.Round(ctx, p)
 	case Stop:
 		if p.Phase == granted {
-			p.Power, err = g.Guests.Power(ctx, p)
+			p.Power, err = guests.Power(ctx, p)
 		}
 		if err = g.enterAfter(err, p, stopping); err == nil {
-			result.Running, err = p.Power.Running, g.Guests.Stop(ctx, p)
+			result.Running, err = p.Power.Running, guests.Stop(ctx, p, report)
 		}
 	case Seal:
 		if p.Phase == stopping {
-			p.Last, err = g.Guests.Seal(ctx, p)
+			p.Last, err = guests.Seal(ctx, p)
 		}
 		result.Last, err = p.Last, g.enterAfter(err, p, sealed)
 	case Undefine:
-		err = g.Guests.Undefine(ctx, p)
+		err = guests.Undefine(ctx, p)
 	case Drop:
-		err = g.enterAfter(g.Guests.Drop(ctx, p), p, ended)
+		err = g.enterAfter(guests.Drop(ctx, p), p, ended)
 	case Resume:
 		if p.Phase != granted {
-			err = g.Guests.Resume(ctx, p)
+			err = guests.Resume(ctx, p)
 		}
 		err = g.enterAfter(err, p, ended)
 	}

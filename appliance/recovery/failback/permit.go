@@ -2,6 +2,7 @@ package failback
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -16,6 +17,9 @@ type Permit struct {
 	Role     Role   `json:"role"`
 	Domain   Domain `json:"domain"`
 	Phase    Phase  `json:"phase"`
+
+	Served  bool     `json:"served,omitempty"` // it is for a group of attached volumes, and has no Domain
+	Aliases []string `json:"aliases,omitempty"`
 
 	Unsent api.UnsentWrites `json:"unsent,omitzero"` // at home
 	Power  Power            `json:"power,omitzero"`  // at the standby site, before the shutdown
@@ -83,7 +87,7 @@ func (p Permit) In(scope api.FailbackScope) bool {
 	if scope.Plan != "" {
 		return p.Plan == scope.Plan
 	}
-	return p.Machine == scope.Machine || p.Name == scope.Machine
+	return p.Machine == scope.Machine || p.Name == scope.Machine || slices.Contains(p.Aliases, scope.Machine)
 }
 
 func (p Permit) covers(o Order) bool {

@@ -53,6 +53,9 @@ type Facts struct {
 	GroupName string `json:"group_name"`
 	Home      string `json:"home"` // gateway
 	Place     Place  `json:"place,omitzero"`
+
+	Served  bool     `json:"served,omitempty"`  // it is a group of attached volumes
+	Aliases []string `json:"aliases,omitempty"` // further names that commands accept
 	Result
 }
 
@@ -83,6 +86,8 @@ type Result struct {
 	Protector string            `json:"protector,omitempty"` // Prepare: the gateway at the standby site
 	Base      string            `json:"base,omitempty"`      // Prepare: the snapshot against which unsent writes are saved
 	Volumes   map[string]Volume `json:"volumes,omitempty"`   // Prepare: those of that snapshot, by name
+	Hosts     string            `json:"hosts,omitempty"`     // Compare, Round: those that use served volumes
+	Adopted   []string          `json:"adopted,omitempty"`   // Compare, Round: the disks of those volumes
 	Unsent    api.UnsentWrites  `json:"unsent,omitzero"`     // Save
 	Running   bool              `json:"running,omitempty"`   // Stop: the machine was not shut off, so it is started again; Retract: it runs at home
 	Last      api.Point         `json:"last,omitzero"`       // Seal: the point that has all writes
@@ -154,14 +159,13 @@ func (r *Record) apply(caller Caller, u Update, now time.Time) {
 	switch u.Task {
 	case Prepare:
 		m.Protector, m.Base, m.Volumes = u.Result.Protector, u.Result.Base, u.Result.Volumes
+	case Compare, Round:
+		m.Hosts, m.Adopted = clip(u.Result.Hosts), clipFiles(u.Result.Adopted)
 	case Save:
 		unsent := u.Result.Unsent
-		m.Unsent = api.UnsentWrites{Bytes: unsent.Bytes, Snapshot: clip(unsent.Snapshot)}
-		for _, file := range unsent.Files[:min(len(unsent.Files), filesMax)] {
-			m.Unsent.Files = append(m.Unsent.Files, clip(file))
-		}
+		m.Unsent = api.UnsentWrites{Bytes: unsent.Bytes, Snapshot: clip(unsent.Snapshot), Files: clipFiles(unsent.Files)}
 	case Stop:
-		m.Running = u.Result.Running
+		m.Running, m.Hosts = u.Result.Running, ""
 	case Retract:
 		if u.Result.Running { // it has started after all, and may have newer writes than the standby site
 			m.Retreat, m.Activity = time.Time{}, nil
@@ -186,6 +190,13 @@ const filesMax = 32
 
 // clip limits a text that a gateway puts into Raft.
 func clip(text string) string { return fmt.Sprintf("%.800s", text) }
+
+func clipFiles(files []string) (clipped []string) {
+	for _, file := range files[:min(len(files), filesMax)] {
+		clipped = append(clipped, clip(file))
+	}
+	return clipped
+}
 
 // advance makes the decisions that concern all machines.
 func (r *Record) advance(now time.Time) {

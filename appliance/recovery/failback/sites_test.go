@@ -323,7 +323,7 @@ func (h host) Power(_ context.Context, p Permit) (power Power, _ error) {
 	return power, nil
 }
 
-func (h host) Stop(ctx context.Context, p Permit) error {
+func (h host) Stop(ctx context.Context, p Permit, _ func(api.Progress)) error {
 	deaf := false
 	err := h.effect(p.Group, func(v *simulatedVM) {
 		h.expect(v.step == 2 || h.vms["web"].unfit || !h.vms["web"].away || h.permits["drweb"].Phase == ended, "db was shut down before web")

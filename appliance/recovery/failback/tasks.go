@@ -1,6 +1,7 @@
 package failback
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -118,6 +119,23 @@ var forward = []task{
 	{Recycle, AtNode, "preparing the standby disks", after(Undefine)},
 	{Drop, AtStandby, "deleting the copy at the standby site", after(Adopt)},
 	{Tidy, AtNode, "cleaning up", after(Drop)},
+}
+
+// servedTexts replaces the texts of tasks for attached volumes.
+var servedTexts = map[Task]string{
+	Compare:  "waiting for a recovery point at the standby site",
+	Stop:     "waiting for the hosts to detach, and handing the volumes over",
+	Follow:   "keeping the volumes up to date",
+	Start:    "opening the volumes",
+	Undefine: "removing the volumes at the standby site",
+	Resume:   "serving the volumes at the standby site again",
+}
+
+func (t task) textFor(m *Machine) string {
+	if m.Served {
+		return cmp.Or(servedTexts[t.name], t.text)
+	}
+	return t.text
 }
 
 // backward replaces forward after a cancellation.

@@ -70,7 +70,8 @@ func (s *SessionService) Commit(ctx context.Context, r *rpc.CommitRequest) (*rpc
 	if err := s.fault(fault.Committed); err != nil {
 		return nil, err
 	}
-	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true, Stuck: s.packs.stuck(group)}, nil
+	return &rpc.CommitReply{Point: rpc.FromPoint(made.Point), Number: made.Number, TakesDeltas: true, Stuck: s.packs.stuck(group),
+		HandoverWanted: s.packs.handovers.wanted(group, r.GetTerm())}, nil
 }
 
 // CheckCommit validates a commit against the State. See meta.State.Check.

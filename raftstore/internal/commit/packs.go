@@ -51,8 +51,9 @@ type PackService struct {
 	fault   fault.Hook
 	log     *slog.Logger
 
-	acks    *ackCache
-	limiter *sendLimiter
+	acks      *ackCache
+	limiter   *sendLimiter
+	handovers handovers
 }
 
 // NewPackService returns a PackService for an open Store. Its transfers run in wg and end with ctx.
@@ -343,6 +344,9 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	if r.GetDraining() {
+		return s.answerHandover(ctx, group, r)
+	}
 	if len(r.GetPacks()) > chain.MaxPacks {
 		return nil, fmt.Errorf("%w: %d packs", rpc.ErrBadRequest, len(r.GetPacks()))
 	}
@@ -360,6 +364,9 @@ func (s *PackService) HavePacks(ctx context.Context, r *rpc.HavePacksRequest) (*
 	if len(refs) == 0 {
 		if err := s.checkHead(ctx, group, r.GetKnownHead()); err != nil {
 			return nil, err
+		}
+		if s.handovers.wanted(group, r.GetTerm()) {
+			return &rpc.HavePacksReply{HandoverWanted: true, Stuck: s.stuck(group)}, nil
 		}
 		return s.idleReply(ctx, group, replicas)
 	}

@@ -55,7 +55,7 @@ func (s *SessionService) OpenSession(ctx context.Context, r *rpc.OpenSessionRequ
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
-	granted, err := s.grant(ctx, cmd, r)
+	granted, err := s.grantAfterHandover(ctx, cmd, r)
 	if err != nil {
 		return nil, err
 	}
@@ -94,6 +94,12 @@ func (s *SessionService) grant(ctx context.Context, cmd *meta.OpenSession, r *rp
 		return meta.Result{}, err
 	}
 	if err := s.checkRestore(cmd.Group, r); err != nil {
+		return meta.Result{}, err
+	}
+	if err := s.checkDrained(ctx, cmd, r); err != nil {
+		return meta.Result{}, err
+	}
+	if err := s.CheckHistory(cmd, r); err != nil { // the last commit may have arrived since the check above
 		return meta.Result{}, err
 	}
 	return s.proposeSession(ctx, cmd, r)

@@ -21,7 +21,8 @@ import (
 type proposal struct {
 	order   failback.Order
 	plan    vmrestore.Plan
-	refusal error // why the machine gets no permit
+	refusal error  // why the machine gets no permit
+	warning string // it may change without a new confirmation
 	Group   string
 	Domain  failback.Domain
 	Effect  string
@@ -108,7 +109,7 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 			proposals = append(proposals, proposal{order: o, Group: o.Group, refusal: fmt.Errorf("%s; afterwards, authorize the failback again", cause)})
 			run.Effects = append(run.Effects, "Machine "+o.Name+" is not authorized, so it stays at the standby site with the machines that depend on it: "+cause)
 		case needed:
-			proposals, plans, run.Effects = append(proposals, p), append(plans, p.plan), append(run.Effects, p.Effect)
+			proposals, plans, run.Effects = append(proposals, p), append(plans, p.plan), append(run.Effects, strings.TrimSpace(p.Effect+" "+p.warning))
 		}
 	}
 	if refusals != nil && len(plans) == 0 {
@@ -123,6 +124,9 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 
 // needsPermit reports whether an order has no permit with the arguments of a request. It refuses arguments that can have no effect.
 func (s *Manager) needsPermit(o failback.Order, in api.FailbackRequest) (bool, error) {
+	if o.Served {
+		return !o.Canceled && o.Role == failback.AtHome && !s.gateway.Permitted(o), nil
+	}
 	if o.Canceled || !s.gateway.Permitted(o) {
 		return !o.Canceled, nil
 	}
@@ -144,6 +148,9 @@ func (s *Manager) propose(ctx context.Context, o failback.Order, in api.Failback
 	p.order, p.Group = o, o.Group
 	if !failbackID.MatchString(o.Failback) || config.CheckGroupName(o.GroupName) != nil {
 		return p, fmt.Errorf("%w: the cluster has sent the invalid names %.80q and %.80q", api.ErrInvalid, o.Failback, o.GroupName)
+	}
+	if o.Served {
+		return homeVolumes{s.c}.propose(ctx, o)
 	}
 	if o.Role != failback.AtHome {
 		p.Domain, _, err = s.gateway.Guests.Find(ctx, o)

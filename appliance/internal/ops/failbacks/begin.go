@@ -23,8 +23,13 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 	if in.Authorize != "" || in.Dir != "" || in.Libvirt != "" {
 		return api.FailbackRun{}, fmt.Errorf("%w: a provider node cannot authorize a failback; give --dir and --libvirt at the home gateway", api.ErrInvalid)
 	}
+	scope, err := s.resolve(ctx, in.FailbackScope)
+	if err != nil {
+		return api.FailbackRun{}, err
+	}
+	in.FailbackScope = scope
 	var notes []string
-	err := s.coordinator.Begin(ctx, in, func() (*failback.Record, error) {
+	err = s.coordinator.Begin(ctx, in, func() (*failback.Record, error) {
 		st, err := s.c.Cluster.Refresh(ctx)
 		if err != nil {
 			return nil, err
@@ -34,7 +39,7 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 			return nil, err
 		}
 		r := &failback.Record{ID: fmt.Sprintf("%s-%04x", time.Now().UTC().Format("20060102-150405"), rand.N(1<<16)), Node: s.c.Proc.CertName}
-		if notes, err = addMachines(r, st, order, in.FailbackScope); err != nil {
+		if notes, err = s.c.addMachines(r, st, order, in.FailbackScope); err != nil {
 			return nil, err
 		}
 		returning := s.unfinishedAtNode()
@@ -56,7 +61,7 @@ func (s *Manager) begin(ctx context.Context, in api.FailbackRequest) (api.Failba
 		if len(in.To) > 0 && err == nil { // the command at the replacement host may follow at once
 			err = nodeTasks{s.c}.grant(ctx, m.GroupID, m.Home, true)
 		}
-		if err == nil {
+		if err == nil && !m.Served {
 			err = s.forgetFormerHosts(ctx, m)
 		}
 	}
@@ -92,34 +97,42 @@ func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, in api.Fa
 	if in.Plan != "" {
 		return s.c.Plans.StartOrder(ctx, in.Plan, in.Selection)
 	}
-	g := describe.FindMachine(st.GetGroups(), in.Machine)
-	if g == nil {
-		return nil, api.Advise(fmt.Errorf("%w: machine %q", api.ErrNotFound, in.Machine), "%s", api.Step("to list the machines", "weir machine list"))
+	g, err := s.c.findGroup(st, in.Machine)
+	if err != nil {
+		return nil, err
 	}
 	return []api.RunMachine{{GroupID: describe.UUID(g.GetGroup())}}, nil
 }
 
-// addMachines adds the VMs that run at the standby site. It returns a note for each other machine that runs there.
-func addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine, scope api.FailbackScope) (notes []string, _ error) {
+// addMachines adds the VMs and the attached volumes that are at the standby site. It returns a note for each other machine that runs there.
+func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine, scope api.FailbackScope) (notes []string, _ error) {
 	for _, planned := range order {
 		g := cluster.GroupByID(st, planned.GroupID)
 		record, live := g.GetMachine(), g.GetMachine().GetLive()
+		m := &failback.Machine{Step: planned.Step, Delay: planned.WaitSeconds, Optional: planned.Optional}
+		served, away := c.servedFacts(g)
 		switch name := record.GetName(); {
+		case live == nil && scope.Plan != "": // a group that has moved for good returns only if it is named
+		case record.GetKind() == "" && away && serverOf(g, served.Home) != "":
+			m.Facts = served
+			r.Machines = append(r.Machines, m)
 		case live == nil:
+		case record.GetKind() == "":
+			notes = append(notes, api.Steps("group "+describe.GroupName(g)+" is left out, because no gateway serves it", describe.Relocation(g).Action()))
 		case record.GetKind() == api.SourceServer:
 			notes = append(notes, "machine "+name+" is left out, because it is a physical server; it returns through weir restore in a rescue system, as guide/failback.md describes")
 		case record.GetKind() != api.SourceVM:
-			notes = append(notes, "machine "+name+" is left out, because it is not known as a protected VM; attached volumes return through weir migrate failback, as guide/return.md describes")
+			notes = append(notes, "machine "+name+" is left out, because it is not known as a protected VM")
 		case live.GetClone() != "" && live.GetNode() != r.Node:
 			return nil, api.Advise(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), "%s", api.Step("run at that node", scope.Command()))
 		default:
-			m := &failback.Machine{Step: planned.Step, Delay: planned.WaitSeconds, Optional: planned.Optional,
-				Facts: failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(), Place: placeOf(live)}}
+			m.Facts = failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(), Place: placeOf(live)}
+			m.Aliases = served.Aliases
 			r.Machines = append(r.Machines, m)
 		}
 	}
 	if len(r.Machines) == 0 {
-		return nil, api.Advise(fmt.Errorf("%w: for %s, no protected VM runs at the standby site", api.ErrConflict, scope.Title()), "%s",
+		return nil, api.Advise(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there", api.ErrConflict, scope.Title()), "%s",
 			api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
 	}
 	return notes, nil
@@ -152,7 +165,8 @@ func replaceHomes(r *failback.Record, st *rpc.StatusReply, to []string) error {
 		if home := cmp.Or(homes[m.Home], homes[""], m.Home); home != m.Home {
 			m.Home, m.Replaces = home, m.Home
 		}
-		if g := cluster.GroupByID(st, m.Group); m.Home == "" || m.Home == protectorOf(g) {
+		g := cluster.GroupByID(st, m.Group)
+		if m.Home == "" || m.Home == protectorOf(g) || (m.Served && serverOf(g, m.Home) == "") {
 			return api.Advise(fmt.Errorf("%w: machine %s has no home other than the host on which it runs", api.ErrConflict, m.Name), "name the gateway of its home host with --to")
 		}
 	}

@@ -40,7 +40,7 @@ func TestChoiceOfMachinesAndHomes(t *testing.T) {
 		{"p2", "", "", api.ErrConflict},
 	} {
 		r := &failback.Record{Node: c.node}
-		notes, err := addMachines(r, st, order, api.FailbackScope{Plan: "shop"})
+		notes, err := Components{}.addMachines(r, st, order, api.FailbackScope{Plan: "shop"})
 		if err == nil {
 			err = replaceHomes(r, st, strings.Fields(c.to))
 		}

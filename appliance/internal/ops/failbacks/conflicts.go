@@ -35,7 +35,8 @@ func (s *Manager) Permitted(g *group.Group) []gate.Op {
 	run, over := s.agent.Find(func(r api.FailbackRun) bool {
 		return r.ID == p.Failback || damage != nil && slices.ContainsFunc(r.Machines, func(m api.FailbackMachine) bool { return m.GroupID == groupID })
 	})
-	if damage == nil && !p.Open() || over {
+	handsOver := p.Served && p.Role == failback.AtStandby // its migration passes the gate
+	if (damage == nil && !p.Open()) || over || handsOver {
 		return nil
 	}
 	scope := cmp.Or(run.FailbackScope, api.FailbackScope{Machine: machine})

@@ -12,4 +12,6 @@
 //	reclaim.go    it ends a failback without the standby site
 //	guests.go     the tasks of the gateway at the standby site
 //	conflicts.go  reports unfinished failbacks to the gates
+//
+// For attached volumes, servednode.go, servedhome.go and servedstandby.go have the parts of the three roles.
 package failbacks

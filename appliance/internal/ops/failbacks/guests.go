@@ -81,7 +81,7 @@ func (s guests) Power(ctx context.Context, p failback.Permit) (failback.Power, e
 	return failback.Power{Running: found.On, Autostart: found.Autostart}, err
 }
 
-func (s guests) Stop(ctx context.Context, p failback.Permit) error {
+func (s guests) Stop(ctx context.Context, p failback.Permit, _ func(api.Progress)) error {
 	if err := domainOf(p.Domain).SetAutostart(ctx, false); err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 	"github.com/weirstor/weir/target/shell"
@@ -44,24 +43,13 @@ func (n nodeTasks) execute(ctx context.Context, o failback.Order, report func(ap
 	return result, err
 }
 
-// standbyGateways returns the gateways that an operator has put into the site of a node.
-func standbyGateways(st *rpc.StatusReply, node string) (names []string) {
-	site := hostOf(st, rights.Node, node).GetSite()
-	for _, h := range st.GetHosts() {
-		if site != "" && h.GetRole() == rights.Gateway && h.GetSite() == site {
-			names = append(names, h.GetName())
-		}
-	}
-	return names
-}
-
 // grantFailedOver lets the gateways of this node's site take the VMs that it has failed over. The gateway on a VM's host then protects it.
 func (n nodeTasks) grantFailedOver(ctx context.Context) {
 	type grant struct{ group, gateway string }
 	granted := map[grant]uint64{} // the term of the failover
 	for backoff.Sleep(ctx, statusPoll) == nil {
 		st, _, _ := n.Cluster.Latest()
-		for _, gateway := range standbyGateways(st, n.Proc.CertName) {
+		for _, gateway := range describe.StandbyGateways(st, n.Proc.CertName) {
 			for _, g := range st.GetGroups() {
 				if m := g.GetMachine(); m.GetKind() != api.SourceVM || m.GetLive().GetNode() != n.Proc.CertName || !describe.HasLeft(g) {
 					continue
@@ -103,7 +91,7 @@ func (n nodeTasks) prepare(ctx context.Context, o failback.Order) (result failba
 	if result.Volumes, err = n.volumesAt(ctx, base); err != nil {
 		return result, err
 	}
-	if result.Protector, result.Base = protectorOf(g), base.GetName(); result.Base != "" {
+	if result.Protector, result.Base = g.GetGatewayName(), base.GetName(); result.Base != "" {
 		return result, n.pinBase(ctx, o, base) // that snapshot may expire
 	}
 	result.Base = baseName(o)
@@ -122,12 +110,16 @@ func (n nodeTasks) awaitProtector(ctx context.Context, o failback.Order) (*rpc.G
 		unprotected := fmt.Errorf("%w: no gateway at the standby site protects machine %s, so its changes cannot be copied", api.ErrConflict, o.Name)
 		switch protector := protectorOf(g); {
 		case st == nil:
+		case o.Served && serverOf(g, o.Home) == "":
+			return nil, errNotServed(g)
+		case o.Served:
+			return g, nil
 		case g.GetMachine().GetLive() == nil || protector == o.Home:
 			return nil, errMoved(o)
 		case protector != "":
 			return g, nil
 		case !describe.HasLeft(g): // a gateway has taken the group, and is reading the disks
-		case len(standbyGateways(st, node)) == 0:
+		case len(describe.StandbyGateways(st, node)) == 0:
 			return nil, api.Advise(unprotected, "%s", api.Step("run a gateway on the machine's host, and put it into the node's site", "weir cluster site standby GATEWAY --node "+shell.Word(node)))
 		case time.Since(began) > adoptionWait:
 			return nil, api.Advise(unprotected, "%s", api.Step("check that it is running; then run at the gateway on its host", "weir protect vm DOMAIN --adopt"))
@@ -154,6 +146,8 @@ func (n nodeTasks) basePoint(ctx context.Context, o failback.Order, live *rpc.Ma
 	p, err := n.point(ctx, o.Group, baseName(o), "")
 	if start := live.GetPoint(); errors.Is(err, api.ErrNotFound) && start != nil {
 		p, err = n.point(ctx, o.Group, fmt.Sprint(start.GetEnd()), start.GetDigest())
+	} else if errors.Is(err, api.ErrNotFound) && o.Served {
+		p, err = n.replacedPoint(ctx, o)
 	}
 	if errors.Is(err, api.ErrNotFound) {
 		p, err = n.point(ctx, o.Group, api.LatestPoint, "")
@@ -188,10 +182,11 @@ func (n nodeTasks) pinBase(ctx context.Context, o failback.Order, base *rpc.Poin
 
 // releaseBase removes the pin or the name of the base point, unless saved writes need it.
 func (n nodeTasks) releaseBase(ctx context.Context, o failback.Order) error {
-	if len(o.Unsent.Files) > 0 && o.Unsent.Snapshot == o.Base {
+	needed := len(o.Unsent.Files) > 0 && o.Unsent.Snapshot == o.Base
+	if needed && !o.Served { // the home gateway of attached volumes has its own pin
 		return nil
 	}
-	if err := n.Pins.ForClones().Unpin(ctx, derivedID(o, "base")); err != nil {
+	if err := n.Pins.ForClones().Unpin(ctx, derivedID(o, "base")); err != nil || needed {
 		return apierr.FromCluster(err)
 	}
 	base, err := n.point(ctx, o.Group, baseName(o), "")
@@ -214,7 +209,7 @@ func (n nodeTasks) handOver(ctx context.Context, o failback.Order) error {
 			return errMoved(o)
 		}
 		m.Live = nil
-		if m.GetHome().GetGateway() != o.Home {
+		if m.GetVersion() != 0 && m.GetHome().GetGateway() != o.Home {
 			m.Home = &rpc.MachineHome{Gateway: o.Home}
 		}
 		return nil
@@ -240,6 +235,7 @@ func (n nodeTasks) takeBack(ctx context.Context, o failback.Order) error {
 			return p.GetTerm() == o.Place.Term && (p.GetClone() == "" || p.GetClone() == o.Place.Clone)
 		}); {
 		case m.Live != nil && m.Live.GetTerm() == o.Place.Term:
+		case m.Live == nil && o.Served && o.Place.Term == 0: // the record had no place
 		case m.Live != nil || i < 0:
 			return errMoved(o)
 		default:
@@ -261,14 +257,19 @@ func (n nodeTasks) tidy(ctx context.Context, o failback.Order) error {
 	if err != nil || g == nil {
 		return err
 	}
-	others := append(standbyGateways(st, n.Proc.CertName), o.Protector)
+	if o.Served {
+		if err := n.removeSnapshots(ctx, o); err != nil {
+			return err
+		}
+	}
+	others := append(describe.StandbyGateways(st, n.Proc.CertName), o.Protector)
 	if o.Canceled {
 		others = []string{o.Home}
 	} else if err := n.addNewDisks(ctx, o); err != nil {
 		return err
 	}
 	for _, gateway := range others {
-		if gateway != g.GetGatewayName() && gateway != g.GetMachine().GetHome().GetGateway() {
+		if gateway != g.GetGatewayName() && gateway != g.GetMachine().GetHome().GetGateway() && gateway != n.homeOf(g) {
 			err = errors.Join(err, n.grant(ctx, o.Group, gateway, false))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/internal/ops/restore"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -22,7 +23,7 @@ const (
 	readinessTimeout = 2 * time.Minute
 )
 
-// readiness makes a dry run of a failback for each VM that is protected at its home.
+// readiness makes a dry run of a failback for each VM that is protected at its home, and for each group of attached volumes there.
 type readiness struct {
 	images *images
 
@@ -67,6 +68,9 @@ func (r *readiness) poll(ctx context.Context) {
 // refresh returns the result for a machine, after a new dry run if one is due.
 func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.GroupStatus) dryRun {
 	s, m := r.images, seen.GetMachine()
+	if m.GetKind() == "" && g.Protector() == nil {
+		return r.refreshVolumes(ctx, g, seen)
+	}
 	if m.GetKind() != api.SourceVM || m.GetLive() != nil || protectorOf(seen) != s.Proc.CertName || m.GetHome().GetGateway() != s.Proc.CertName {
 		return dryRun{}
 	}
@@ -106,4 +110,29 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 		}
 	}
 	return next
+}
+
+// refreshVolumes is refresh for attached volumes. It also stores the result, because nothing else writes their record while they are at home.
+func (r *readiness) refreshVolumes(ctx context.Context, g *group.Group, seen *rpc.GroupStatus) dryRun {
+	self := g.Proc.CertName
+	if seen.GetGatewayName() != self || seen.GetMachine().GetLive() != nil || g.Diverged.Get() != nil || len(g.Path.Volumes()) == 0 {
+		return dryRun{}
+	}
+	result := r.result(g.Name)
+	if now := g.Proc.Clock.Now(); !now.Before(result.next) {
+		result = dryRun{next: now.Add(readinessRetry)} // the check only lists a directory
+		if err := restore.CheckReady(g); err != nil {
+			result.obstacle = fmt.Sprintf("%.600s\nfree space in the gateway's data directory", err)
+		}
+	}
+	if recorded := seen.GetMachine().GetHome().GetFailbackObstacle(); (recorded == "") == (result.obstacle == "") {
+		return result
+	}
+	_, _ = g.Cluster.ChangeMachine(ctx, g.Path.ID(), func(m *rpc.MachineRecord) error { // the next poll tries again
+		if m.Live == nil && m.Kind == "" {
+			m.Home = &rpc.MachineHome{Gateway: self, FailbackObstacle: result.obstacle}
+		}
+		return nil
+	})
+	return result
 }

@@ -17,6 +17,22 @@ import (
 // reclaimWait is how long a reclaim waits for a cluster that is probably lost.
 const reclaimWait = 3 * time.Second
 
+// reclaimer ends the failback of a VM or of attached volumes at home.
+type reclaimer interface {
+	// fetched reports whether the failback of a permit has left data that a reclaim would use or remove.
+	fetched(ctx context.Context, p failback.Permit) (bool, error)
+	reclaimEffect(ctx context.Context, p failback.Permit, kind string) (string, error)
+	reclaim(ctx context.Context, p failback.Permit, kind string, online bool) error
+	nextAfterReclaim(ctx context.Context, p failback.Permit, online bool) string
+}
+
+func (s *Manager) reclaimerOf(p failback.Permit) reclaimer {
+	if p.Served {
+		return homeVolumes{s.c}
+	}
+	return s.images
+}
+
 // reclaimAdvice names the commands with which a home host continues alone.
 func reclaimAdvice(scope api.FailbackScope) string {
 	return api.Steps(api.Step("if the standby site is lost, use the last recovery point that has arrived", scope.Command()+" --release"),
@@ -48,22 +64,22 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 	}
 	run = api.FailbackRun{ID: permits[0].Failback, FailbackScope: in.FailbackScope, Stage: api.StageCanceling, Reason: "this host continues without the standby site"}
 	for _, p := range permits {
-		effect, err := s.images.reclaimEffect(ctx, p, in.Reclaim)
+		effect, err := s.reclaimerOf(p).reclaimEffect(ctx, p, in.Reclaim)
 		if err != nil {
 			return run, err
 		}
 		run.Effects = append(run.Effects, effect)
-		run.Machines = append(run.Machines, api.FailbackMachine{Name: p.Machine, GroupID: p.Group, Home: s.c.Proc.CertName})
+		run.Machines = append(run.Machines, api.FailbackMachine{Name: p.Machine, GroupID: p.Group, Home: s.c.Proc.CertName, Served: p.Served})
 	}
 	if ok, err := confirmed(&run, in, failback.Digest(run.Effects)); !ok {
 		return run, err
 	}
 	for i, p := range permits {
-		if err := s.gateway.Reclaim(ctx, p, func(ctx context.Context) error { return s.images.reclaim(ctx, p, in.Reclaim, online) }); err != nil {
+		if err := s.gateway.Reclaim(ctx, p, func(ctx context.Context) error { return s.reclaimerOf(p).reclaim(ctx, p, in.Reclaim, online) }); err != nil {
 			return run, fmt.Errorf("machine %s: %w", p.Machine, err)
 		}
 		s.c.Proc.Event("warning", "failback.reclaimed", fmt.Sprintf("failback %s was ended at this host: %s", p.Failback, run.Effects[i]))
-		run.Notes = append(run.Notes, nextAfterReclaim(ctx, p, online))
+		run.Notes = append(run.Notes, s.reclaimerOf(p).nextAfterReclaim(ctx, p, online))
 	}
 	run.Stage, run.Ended, run.Effects = api.StageCanceled, time.Now().UTC(), nil
 	return run, nil
@@ -72,6 +88,11 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 // reclaimable returns the permits of a scope, unless the cluster answers that their failback continues.
 func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (permits []failback.Permit, online bool, _ error) {
 	all, damage := permitFiles{s.c}.all()
+	asPlan := api.FailbackScope{Plan: scope.Machine}
+	if scope.Plan == "" && !slices.ContainsFunc(all, func(p failback.Permit) bool { return p.In(scope) }) &&
+		slices.ContainsFunc(all, func(p failback.Permit) bool { return p.In(asPlan) }) {
+		scope = asPlan
+	}
 	asking, cancel := context.WithTimeout(ctx, reclaimWait)
 	defer cancel()
 	state, unreachable := s.exchange(asking, failback.Report{})
@@ -86,7 +107,7 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 			return nil, true, api.Advise(fmt.Errorf("%w: the standby site is reachable, and the failback of %s continues", api.ErrConflict, r.Title()),
 				"%s", failback.HowToEnd(r.FailbackScope, r.Stage))
 		}
-		guarded, err := vmrestore.Guarded(ctx, s.c.targetOf(p))
+		guarded, err := s.reclaimerOf(p).fetched(ctx, p)
 		if g, closed := s.c.Groups.Find(p.Group); closed == nil {
 			if op, restoring := g.Gate.InProgress(gate.RestoreMachine, gate.UnfinishedRestore); restoring {
 				text, advice := op.Describe(g.Name)
@@ -101,12 +122,16 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 		}
 	}
 	if len(permits) == 0 {
-		return nil, false, errors.Join(fmt.Errorf("%w: no failback of %s keeps a VM on this host from starting", api.ErrNotFound, scope.Title()), damage)
+		return nil, false, errors.Join(fmt.Errorf("%w: no failback of %s keeps a VM on this host from starting, or has overwritten a volume", api.ErrNotFound, scope.Title()), damage)
 	}
 	return permits, unreachable == nil, nil
 }
 
-func nextAfterReclaim(ctx context.Context, p failback.Permit, online bool) string {
+func (s *images) fetched(ctx context.Context, p failback.Permit) (bool, error) {
+	return vmrestore.Guarded(ctx, s.targetOf(p))
+}
+
+func (*images) nextAfterReclaim(ctx context.Context, p failback.Permit, online bool) string {
 	domain, err := domainOf(p.Domain).Describe(ctx)
 	switch {
 	case err != nil:

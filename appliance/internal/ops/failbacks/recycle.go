@@ -32,7 +32,7 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 	if err != nil {
 		return err
 	}
-	if clone := o.Place.Clone; clone != "" {
+	if clone := o.Place.Clone; clone != "" && !o.Served {
 		if host := n.Clones.AttachedTo(clone); host != "" {
 			return fmt.Errorf("%w: %s is still using clone %s", api.ErrConflict, host, clone)
 		}
@@ -40,7 +40,7 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 			return err
 		}
 	}
-	for _, d := range o.Place.Disks {
+	for _, d := range n.disksOf(o, returned) {
 		i := slices.IndexFunc(head.GetVolumes(), func(v *rpc.VolumeState) bool { return v.GetName() == d.Volume })
 		free := reusable(d.Volume, o.Volumes, returned)
 		if !free {

@@ -55,6 +55,11 @@ type Components struct {
 		Named(name string) *group.Entry
 		Find(name string) (*group.Group, error)
 	}
+	Gateway interface {
+		CreateGroup(ctx context.Context, in api.GroupCreate) (api.Group, error)
+		DecideGroup(ctx context.Context, group string, a api.GroupAct) (api.GroupDecision, error)
+		DropGroup(ctx context.Context, name string, keep bool) error
+	}
 	Protections interface {
 		Identities() map[string]string
 		Protection(machine string) (api.Protection, error)
@@ -86,7 +91,8 @@ func New(c Components) *Manager {
 	home := &images{Components: c, copies: map[string]*copyState{}}
 	s := &Manager{c: c, images: home, readiness: &readiness{images: home, results: map[string]dryRun{}},
 		coordinator: &failback.Coordinator{Store: raftStore{c.Cluster}, Event: c.Proc.Event},
-		gateway:     &failback.Gateway{Permits: permitFiles{c}, Images: home, Guests: guests{c}}}
+		gateway: &failback.Gateway{Permits: permitFiles{c}, Images: home, Guests: guests{c},
+			HomeVolumes: homeVolumes{c}, StandbyVolumes: standbyVolumes{c}}}
 	execute := s.gateway.Execute
 	if s.atNode() {
 		execute = nodeTasks{c}.execute
@@ -94,6 +100,9 @@ func New(c Components) *Manager {
 	}
 	s.agent = failback.NewAgent(s.exchange, func(ctx context.Context, o failback.Order, report func(api.Progress)) (failback.Result, error) {
 		result, err := execute(ctx, o, report)
+		if o.Served && o.Role == failback.AtStandby {
+			standbyVolumes{c}.describe(o.Group, &result)
+		}
 		if err == nil && o.Task != failback.Follow {
 			c.Proc.Event("info", "failback.task", fmt.Sprintf("failback %s has finished the task %s for machine %s", o.Failback, o.Task, o.Name))
 		}
@@ -271,7 +280,8 @@ func (c Components) record(ctx context.Context, group string) (*rpc.MachineRecor
 // checkAtHome returns an error unless a machine lives on the host of a gateway. A forced failover may have followed the switch.
 func (c Components) checkAtHome(ctx context.Context, group, gateway string) error {
 	m, err := c.record(ctx, group)
-	if err == nil && (m.GetLive() != nil || m.GetHome().GetGateway() != gateway) {
+	otherHome := m.GetHome() != nil && m.GetHome().GetGateway() != gateway // attached volumes need not have a record
+	if err == nil && (m.GetLive() != nil || otherHome) {
 		return fmt.Errorf("%w: machine %s no longer lives at gateway %s; to give the failback up, run it at a node with --cancel --force", api.ErrConflict, m.GetName(), gateway)
 	}
 	return err

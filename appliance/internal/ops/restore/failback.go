@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/gate"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/ops/migration"
-	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
@@ -52,29 +50,23 @@ func nobodyHoldsAction(group string) string {
 		"or return to the state at the cutover: weir group takeover" + api.GroupArgument(group)
 }
 
-// failback brings a group back while another gateway still runs it. It fills the restore directory, keeps it up to date, and reopens
-// the group from it once the group is handed over. It is safe for concurrent use.
+// failback drives the Follower of a group for weir migrate failback. It keeps up with the newest point, and takes the group once that is
+// handed over. It is safe for concurrent use.
 type failback struct {
-	g      *group.Group
-	pins   pinKeeper
-	from   ident.GroupID
-	cancel context.CancelFunc
-	joined chan struct{}
-	wake   chan struct{} // requests an immediate poll
+	g        *group.Group
+	follower *Follower
+	from     ident.GroupID
+	cancel   context.CancelFunc
+	joined   chan struct{}
+	wake     chan struct{} // requests an immediate poll
 
-	standby *replicate.IncrementalRestore // used only by the goroutine, like the next two fields
-	release func()                        // unpins the point that the directory holds; nil if there is none
-	began   time.Time                     // start of the latest round
+	at    ident.Point // of the latest complete round; used only by the goroutine, like began
+	began time.Time   // start of the latest round
 
 	mu     sync.Mutex
 	holder ident.UUID // the gateway that held the group at the latest poll
 	lost   bool       // an operator has declared that gateway permanently lost
 	st     api.Failback
-}
-
-// pinKeeper protects points from retention until release is called.
-type pinKeeper interface {
-	Pin(ctx context.Context, purpose string, points ...*rpc.Point) (release func(), err error)
 }
 
 // failbacks holds a group's single failback. It is safe for concurrent use.
@@ -88,6 +80,7 @@ type failbacks struct {
 // still read-only.
 func ResumeFailback(g *group.Group) error {
 	g.Attach("failback", &failbacks{})
+	g.Attach("data of a failback", newFollower(g, g.Shared.Pins))
 	from := g.Record.Get().Failback
 	if from == nil {
 		return nil
@@ -113,7 +106,7 @@ func (x *failbacks) begin(g *group.Group, from ident.GroupID) (*failback, error)
 		return x.current, nil
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	f := &failback{g: g, pins: g.Shared.Pins, from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
+	f := &failback{g: g, follower: FollowerOf(g), from: from, cancel: cancel, joined: make(chan struct{}), wake: make(chan struct{}, 1)}
 	f.st = api.Failback{Group: from.String(), State: api.FailbackFilling, Began: time.Now()}
 	x.current = f
 	go func() {
@@ -185,15 +178,20 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	}
 	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	defer cancel()
-	if h, err := g.Remote.Head(asking, from); err != nil {
+	h, err := g.Remote.Head(asking, from)
+	if err != nil {
 		return api.Failback{}, apierr.FromCluster(err)
-	} else if heldByNobody(g, h) && !in.Lost {
+	}
+	if heldByNobody(g, h) && !in.Lost {
 		return api.Failback{}, api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, nobodyHolds), "%s", nobodyHoldsAction(g.Name))
 	}
-	opt := replicate.RestoreOptions{Group: from, Content: g.Remote, Dir: g.Home.RestoringDir(), CheckSpace: spaceCheck(g.Home)}
-	if err := opt.CheckSpaceForHead(ctx); err != nil {
+	if err := CheckFits(ctx, g, h); err != nil {
 		return api.Failback{}, fmt.Errorf("%w: the failback was not started: %w", api.ErrConflict, err)
 	}
+	if err := FollowerOf(g).KeepHostsOut(ctx); err != nil {
+		return api.Failback{}, err
+	}
+	FollowerOf(g).Pause() // hosts may read the outdated volumes until the handover
 	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
 	}
@@ -234,7 +232,7 @@ func (s *FailbackService) Failback(_ context.Context, group string) (api.Failbac
 }
 
 // StopFailback implements admin.Failbacks.
-func (s *FailbackService) StopFailback(_ context.Context, groupName string) error {
+func (s *FailbackService) StopFailback(ctx context.Context, groupName string) error {
 	f, err := s.failbackOf(groupName)
 	if err != nil {
 		return err
@@ -252,7 +250,7 @@ func (s *FailbackService) StopFailback(_ context.Context, groupName string) erro
 		return err
 	}
 	f.g.Event("info", "failback.stopped", "the failback of group "+f.g.Name+" was stopped; its volumes here are unchanged")
-	return f.g.Proc.Files.RemoveAll(f.g.Home.RestoringDir())
+	return f.follower.Undo(context.WithoutCancel(ctx))
 }
 
 func (s *FailbackService) failbackOf(group string) (*failback, error) {
@@ -295,16 +293,7 @@ func (f *failback) wakeUp(lost bool) {
 // run polls until ctx ends, the group is taken over, or an error is permanent.
 func (f *failback) run(ctx context.Context) {
 	g := f.g
-	old := intercept.OpenOldContent(g.Proc.Files.FS(), g.Home.Dir())
-	defer old.Close()
-	f.standby = replicate.NewIncrementalRestore(f.options(old))
-	defer func() {
-		f.standby.Close()
-		if f.release != nil {
-			f.release()
-		}
-	}()
-	err := f.prepare()
+	var err error
 	for err == nil {
 		var taken bool
 		taken, err = f.poll(ctx)
@@ -321,26 +310,20 @@ func (f *failback) run(ctx context.Context) {
 			f.pause(ctx)
 		}
 	}
-	f.fail(err)
+	f.fail(ctx, err)
 }
 
-// prepare makes the restore directory fillable again, in case an earlier attempt completed it but the gateway never opened it.
-func (f *failback) prepare() error {
-	return prepareDir(f.g.Proc.Files, f.g.Home.RestoringDir(), group.Record{})
-}
-
-func (f *failback) options(old *intercept.OldContent) replicate.RestoreOptions {
-	g := f.g
-	file := g.Record.Get()
-	return replicate.RestoreOptions{
-		CheckSpace: spaceCheck(g.Home),
-		Group:      f.from, Provider: g.Remote, Content: g.Remote, Near: old.ReadAt,
-		Gateway: g.Shared.GatewayID, GatewayName: g.Proc.CertName, Cluster: file.Cluster,
-		Dir: g.Home.RestoringDir(), Intercept: g.Home.PathOptions(),
-		Report: func(_ string, done, total int64) {
-			f.change(func(st *api.Failback) { st.Done, st.Total = done, total })
-		},
+// prepare saves the unsent writes before the first round. A separate copy that an earlier release has begun is continued instead.
+func (f *failback) prepare(ctx context.Context) error {
+	begun, err := daemon.Exists(f.g.Home.RestoringDir())
+	if err == nil && (!begun || Overwritten(f.g.Home)) {
+		_, err = f.follower.SaveUnsent(ctx, f.from, "")
 	}
+	return err
+}
+
+func (f *failback) report(p api.Progress) {
+	f.change(func(st *api.Failback) { st.Done, st.Total = p.Done, p.Total })
 }
 
 func (f *failback) pause(ctx context.Context) {
@@ -356,11 +339,18 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	asking, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
 	h, err := f.g.Remote.Head(asking, f.from)
 	cancel()
+	if err == nil {
+		err = f.prepare(ctx)
+	}
 	if err != nil {
 		return false, err
 	}
+	attached := f.g.Shared.Access.CheckNoHosts(f.g.VolumeIDs()...)
 	f.mu.Lock()
 	f.st.Holder, f.st.HandedOver, f.st.Head, f.st.Error = h.Name, h.HandedOver(), describe.Point(h.Point), ""
+	if attached != nil { // the command does not ask for the handover meanwhile
+		f.st.Error = attached.Error() + "; " + api.ProblemOf(attached).Action
+	}
 	if heldByNobody(f.g, h) {
 		f.st.Error = nobodyHolds + "; " + nobodyHoldsAction(f.g.Name)
 	}
@@ -375,7 +365,7 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 	case lost || own || h.HandedOver():
 		err := f.take(ctx, h.Gateway)
 		return err == nil, err
-	case h.Point == f.standby.At() || !h.Readable.Point.IsZero() || time.Since(f.began) < failbackRound:
+	case h.Point == f.at || !h.Readable.Point.IsZero() || time.Since(f.began) < failbackRound:
 		return false, nil
 	}
 	return false, f.round(ctx, h)
@@ -384,24 +374,14 @@ func (f *failback) poll(ctx context.Context) (taken bool, err error) {
 // round updates the directory to the point of h.
 func (f *failback) round(ctx context.Context, h replicate.Head) error {
 	f.began = time.Now()
-	keeping, cancel := context.WithTimeout(ctx, cluster.CallTimeout)
-	release, err := f.pins.Pin(keeping, "failback of group "+f.g.Name, rpc.FromPoint(h.Point))
-	cancel()
+	filled, err := f.follower.Advance(ctx, h, f.report)
 	if errors.Is(err, rpc.ErrUnknown) { // retention has deleted the point; the next poll finds a newer one
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if err := f.standby.Advance(ctx, h); err != nil {
-		release()
-		return err
-	}
-	if f.release != nil {
-		f.release()
-	}
-	f.release = release
-	filled := f.standby.Filled()
+	f.at = h.Point
 	f.change(func(st *api.Failback) {
 		st.State, st.Held, st.Fetched, st.Near = api.FailbackFollowing, describe.Point(h.Point), filled.Fetched, filled.Near
 		st.Rounds, st.Round = st.Rounds+1, time.Since(f.began).Seconds()
@@ -412,47 +392,24 @@ func (f *failback) round(ctx context.Context, h replicate.Head) error {
 // take takes the group from holder, and reopens it from the filled directory. If another gateway took the group first, the failback
 // tracks that one from now on, and does not consider it lost.
 func (f *failback) take(ctx context.Context, holder ident.UUID) error {
-	if err := f.g.Shared.Owner.CheckRestorable(ctx, f.g.Home, f.from); err != nil {
-		return err
-	}
 	before := f.state()
 	f.change(func(st *api.Failback) { st.State = api.FailbackReturning })
-	filled, err := f.standby.Finish(ctx, holder)
+	err := f.follower.Take(ctx, f.from, holder, f.report)
 	if err != nil {
 		f.mu.Lock()
 		f.st.State, f.lost = before, f.lost && !errors.Is(err, rpc.ErrOwned)
 		f.mu.Unlock()
-		return errors.Join(err, f.prepare())
 	}
-	g := f.g
-	there, err := daemon.Exists(g.Hooks.Path(group.HookReturned))
-	if err != nil {
-		g.Proc.Log.Warn("the hook of a failback could not be checked", "error", err)
-	}
-	what := filledText(filled)
-	err = g.Record.Change(func(file *group.Record) {
-		file.Decide(group.ActRestore, f.from, nil)
-		file.Filled, file.Failback = what, nil
-		if there && !slices.Contains(file.Owed, group.HookReturned) {
-			file.Owed = append(slices.Clone(file.Owed), group.HookReturned) // only now is it certain that the group comes back
-		}
-	})
-	if err != nil {
-		return errors.Join(err, f.prepare())
-	}
-	g.Event("warning", "group.decided", fmt.Sprintf("the failback of group %s is complete; the group is being reopened", g.Name))
-	g.Shared.Owner.Reopen(g)
-	return nil
+	return err
 }
 
 // fail abandons the failback, and leaves the group's own data unchanged. It sets the failed state last, because that lets another
 // failback start in the same directory.
-func (f *failback) fail(err error) {
+func (f *failback) fail(ctx context.Context, err error) {
 	g := f.g
 	defer f.change(func(st *api.Failback) { st.State, st.Error = api.FailbackFailed, err.Error() })
 	g.Event("error", "failback.failed", fmt.Sprintf("the failback of group %s has failed: %v; its volumes here are unchanged", g.Name, err))
-	f.standby.Close()
-	if err := g.Proc.Files.RemoveAll(g.Home.RestoringDir()); err != nil {
+	if err := f.follower.Undo(ctx); err != nil {
 		g.Proc.Log.Warn("the data that a failback has copied could not be removed", "error", err)
 	}
 	if err := f.g.Record.Change(func(file *group.Record) { file.Failback = nil }); err != nil {

@@ -57,6 +57,9 @@ func (r takingRemote) OpenSession(ctx context.Context, q replicate.SessionReques
 // The caller passes the lost blocks to ReportLost.
 func RestoreIfDecided(ctx context.Context, home *group.Home, report func(what string, p *api.Progress)) ([]replicate.LostBlocks, error) {
 	r := &restorer{home: home, proc: home.Proc, report: report}
+	if err := r.undoForDecision(ctx); err != nil {
+		return nil, err
+	}
 	err := r.run(ctx)
 	home.Similar = nil // a later restore must not use it
 	return r.lost, err
@@ -74,7 +77,7 @@ func (r *restorer) run(ctx context.Context) error {
 	if done, err := r.finishRestore(); err != nil || done {
 		return err
 	}
-	if done, err := r.useFilled(); err != nil || done {
+	if done, err := r.useFilled(ctx); err != nil || done {
 		return err
 	}
 	for {
@@ -98,6 +101,10 @@ func (r *restorer) run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return fmt.Errorf("restoring group %s: %w", r.home.Name, err)
 		case r.canceled():
+			continue
+		case errors.Is(err, rpc.ErrInUse):
+			r.report("restoring group "+r.home.Name+": waiting for the gateway that has it to send its last writes", nil)
+			_ = backoff.Sleep(attempt, daemon.ProgressInterval) // the loop checks for both causes
 			continue
 		case isPermanent(err) || !f.Holder.IsZero() && errors.Is(err, rpc.ErrOwned):
 			if there, serr := daemon.Exists(r.home.Dir()); serr != nil || !there { // continuing would create an empty group
@@ -188,7 +195,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	opt := replicate.RestoreOptions{
 		Group: f.From, Provider: takingRemote{remote, &r.taken, f.Holder}, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
-		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks, CheckSpace: spaceCheck(r.home),
+		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks, CheckSpace: spaceCheck(r.home), Force: f.Force,
 		Report: func(step string, done, total int64) {
 			step = "restoring group " + r.home.Name + ": " + step
 			r.report(fmt.Sprintf("%s, %d of %d MiB", step, done>>20, total>>20), &api.Progress{What: step, Done: done, Total: total, Unit: "bytes"})
@@ -220,21 +227,21 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	if err := r.putInPlace(); err != nil {
 		return "", err
 	}
-	if b := r.home.Record.Get().Branches; len(b) > 0 && b[len(b)-1].Group != f.From {
-		r.home.PurgeIfEmpty(ctx, b[len(b)-1].Group)
-	}
+	r.purgeReplaced(ctx, f.From)
 	return done, nil
 }
 
 // spaceCheck returns the check that keeps a restore out of the reserve of the gateway's file system.
 func spaceCheck(home *group.Home) func(n int64) error {
-	return func(n int64) error {
-		space := reserve.Measure(home.RestoringDir())
-		if free, ok := home.Proc.Files.FS().Free(filepath.Dir(home.RestoringDir())); ok { // in a pair, that of the fuller disk
-			space.Free = min(space.Free, free)
-		}
-		return space.Check("the restore", n)
+	return func(n int64) error { return freeSpace(home).Check("the restore", n) }
+}
+
+func freeSpace(home *group.Home) reserve.Space {
+	space := reserve.Measure(home.RestoringDir())
+	if free, ok := home.Proc.Files.FS().Free(filepath.Dir(home.RestoringDir())); ok { // in a pair, that of the fuller disk
+		space.Free = min(space.Free, free)
 	}
+	return space
 }
 
 // prepareDir makes the restore directory fillable. Blocks from an earlier attempt are reused by hash, so only the checkpoint, which
@@ -250,22 +257,50 @@ func prepareDir(files durable.Files, dir string, f group.Record) error {
 }
 
 // useFilled installs a directory that a failback filled while the group was still open.
-func (r *restorer) useFilled() (done bool, err error) {
+func (r *restorer) useFilled(ctx context.Context) (done bool, err error) {
 	f := r.home.Record.Get()
 	if f.Filled == "" {
 		return false, nil
 	}
 	if filled, err := intercept.GroupIn(r.home.RestoringDir()); err != nil || filled != f.From {
-		return false, r.home.Record.Change(func(f *group.Record) { f.Filled = "" })
+		return false, r.home.Record.Change(func(f *group.Record) { f.Filled, f.InPlace = "", nil })
 	}
-	if err := r.putAside(); err != nil {
+	if f.InPlace != nil {
+		err = r.takeBases()
+	} else {
+		err = r.putAside()
+	}
+	if err != nil {
 		return false, err
 	}
 	if err := r.putInPlace(); err != nil {
 		return false, err
 	}
 	r.home.Event("info", "group.restored", fmt.Sprintf("group %s %s", r.home.Name, f.Filled))
-	return true, nil
+	if f.InPlace == nil {
+		r.purgeReplaced(ctx, f.From)
+		err = r.home.RemoveEmptyBranches()
+	}
+	return true, err
+}
+
+// purgeReplaced deletes the cluster's record of another group that a restore has set aside, if that group was empty.
+func (r *restorer) purgeReplaced(ctx context.Context, restored ident.GroupID) {
+	if b := r.home.Record.Get().Branches; len(b) > 0 && b[len(b)-1].Group != restored {
+		r.home.PurgeIfEmpty(ctx, b[len(b)-1].Group)
+	}
+}
+
+// takeBases completes a directory that was filled in place, and moves the rest of the outdated group out of the way.
+func (r *restorer) takeBases() error {
+	files := r.proc.Files
+	if err := intercept.MoveBases(files.FS(), r.home.Dir(), r.home.RestoringDir()); err != nil {
+		return err
+	}
+	if err := files.RemoveAll(r.home.ReplacedDir()); err != nil {
+		return err
+	}
+	return files.Rename(r.home.Dir(), r.home.ReplacedDir())
 }
 
 // putInPlace renames the filled directory to the group's directory, and records that.
@@ -288,8 +323,15 @@ func (r *restorer) renameFilled() error {
 
 func (r *restorer) recordRestored() error {
 	return r.home.Record.Change(func(f *group.Record) {
-		f.Act, f.ReadOnly, f.Filled, f.Failback = group.ActRestored, nil, "", nil
+		released := f.InPlace != nil && f.InPlace.Released
+		f.Failback, f.InPlace = nil, nil
+		f.Filled = ""
 		f.Holder, f.Placing = ident.UUID{}, false
+		if released { // the group stays read-only
+			f.Act, f.From = group.ActNone, ident.GroupID{}
+			return
+		}
+		f.Act, f.ReadOnly = group.ActRestored, nil
 		if len(f.Disks) > 0 {
 			f.Act = group.ActOverwrite
 		}

@@ -33,7 +33,7 @@ func (deletedPoints) Pin(context.Context, string, ...*rpc.Point) (func(), error)
 // A failback continues if retention deletes the newest point before the failback has pinned it.
 func TestFailbackOutlivesAPoint(t *testing.T) {
 	id := ident.GroupID{UUID: ident.NewUUID()}
-	f := &failback{g: &group.Group{}, pins: deletedPoints{}, from: id, standby: replicate.NewIncrementalRestore(replicate.RestoreOptions{Group: id})}
+	f := &failback{g: &group.Group{}, follower: newFollower(&group.Group{}, deletedPoints{}), from: id}
 	gone := replicate.Head{Point: ident.Point{Group: id, Timeline: ident.Timeline{UUID: ident.NewUUID()}, End: 999}}
 	if err := f.round(t.Context(), gone); err != nil || f.describe().Rounds != 0 {
 		t.Errorf("%v, %+v", err, f.describe())

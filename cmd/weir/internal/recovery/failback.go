@@ -32,7 +32,8 @@ func failbackCommand(r *cli.Remote) *cobra.Command {
 			"blocks that differ from the newest recovery point, and then keeps itself up to date.\n\n" +
 			"With --from, the command then has the other gateway hand the group over. Otherwise, run weir migrate start --handover\n" +
 			"and weir migrate cutover there. This gateway fetches the last changes, accepts writes, and runs the hook\n" +
-			"DATA/hooks/returned. Its earlier content is kept as a branch.\n\n" +
+			"DATA/hooks/returned. It overwrites its volumes in place, after saving their unsent writes in DATA/unsent.\n" +
+			"Prefer weir failback, which needs no login at the other gateway, and also cleans up there.\n\n" +
 			"The failback continues if the command is interrupted or the gateway restarts. To watch it, repeat the command. To cancel\n" +
 			"it, add --stop.",
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (workflow.FailbackResult, error) {

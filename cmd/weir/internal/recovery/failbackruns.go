@@ -30,10 +30,11 @@ type vmFailback struct {
 // FailbackCommand returns weir failback.
 func FailbackCommand() *cobra.Command {
 	var b vmFailback
-	c := &cobra.Command{Use: "failback [MACHINE]", Short: "Return failed-over VMs to their original hosts, images and domains", Args: cobra.MaximumNArgs(1),
+	c := &cobra.Command{Use: "failback [MACHINE]", Short: "Return failed-over VMs and attached volumes to their home site", Args: cobra.MaximumNArgs(1),
 		Long: "Run this on a provider node, and then on the gateway of each home host, where it authorizes overwriting the VMs. Weir copies\n" +
 			"the differences while the machines run, shuts them down, and starts them at home. The command returns when the failback has\n" +
-			"ended or needs another command. If it is interrupted, the failback continues. Without a machine or a plan, it lists the failbacks.",
+			"ended or needs another command. If it is interrupted, the failback continues. Without a machine or a plan, it lists the failbacks.\n\n" +
+			"MACHINE may also be a volume, a group or a plan. Attached volumes return as soon as their hosts have detached at both sites.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				b.in.Machine = args[0]
@@ -45,7 +46,7 @@ func FailbackCommand() *cobra.Command {
 		}}
 	b.remote.AddFlags(c)
 	f := c.Flags()
-	f.StringVar(&b.in.Plan, "plan", "", "all VMs of the recovery `PLAN` that run at the standby site")
+	f.StringVar(&b.in.Plan, "plan", "", "all VMs and volumes of the recovery `PLAN` that are at the standby site")
 	addSelection(c, &b.in.Selection)
 	f.StringArrayVar(&b.in.To, "to", nil, "at the node: return to the `GATEWAY` of a replacement host; OLD=NEW replaces only one host")
 	f.BoolVar(&b.in.Hold, "hold", false, "at the node: only copy; repeat the command without this flag to shut the machines down")
@@ -56,8 +57,8 @@ func FailbackCommand() *cobra.Command {
 	f.BoolVar(&b.status, "status", false, "only show the progress and the next command")
 	f.BoolVar(&b.cancel, "cancel", false, "keep the machines at the standby site; after the switch, only those that cannot start at home")
 	f.BoolVar(&b.force, "force", false, "with --cancel at the node: give up at any stage, and leave all machines as they are")
-	f.BoolVar(&b.release, "release", false, "at a home gateway, if the standby site is lost: let the VMs run on the last recovery point that has arrived")
-	f.BoolVar(&b.undo, "undo", false, "at a home gateway, if the standby site is lost: return the VMs to their state before the failback")
+	f.BoolVar(&b.release, "release", false, "at a home gateway, if the standby site is lost: use the last recovery point that has arrived")
+	f.BoolVar(&b.undo, "undo", false, "at a home gateway, if the standby site is lost: return the VMs and volumes to their state before the failback")
 	return c
 }
 
@@ -97,6 +98,7 @@ func (b *vmFailback) run(c *cobra.Command, d *client.Client) (err error) {
 	}
 	follows := !b.status && !b.dryRun
 	if err == nil && follows {
+		b.in.FailbackScope = run.FailbackScope
 		run, err = b.follow(c, d, run)
 	}
 	if err == nil {
@@ -206,7 +208,7 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 		}
 		p.Row(m.Name, m.Home, task)
 	}
-	notes := slices.Concat(run.Notes, run.Effects)
+	notes := slices.Concat(run.Notes, run.Effects, run.HostSteps())
 	for _, m := range run.Machines {
 		if u := m.Unsent; len(u.Files) > 0 {
 			notes = append(notes, api.Step(fmt.Sprintf("%s had %s of unsent writes; they are saved on its home host, as overlays of snapshot %s", m.Name, output.Size(u.Bytes), u.Snapshot), u.Files...))
@@ -218,7 +220,9 @@ func showFailbackRun(p *output.Printer, run api.FailbackRun) {
 			notes = append(notes, m.Name+", at "+m.Error)
 		}
 	}
-	if run.Downtime > 0 {
+	if run.Downtime > 0 && run.OnlyVolumes() {
+		notes = append(notes, fmt.Sprintf("%.1f s passed between the handover and the opening at home", run.Downtime))
+	} else if run.Downtime > 0 {
 		notes = append(notes, fmt.Sprintf("%.1f s passed between the last shutdown and the first start", run.Downtime))
 	}
 	for _, note := range append(notes, run.Action) {

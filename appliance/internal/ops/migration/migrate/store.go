@@ -45,3 +45,6 @@ func (s Store) Save(m *Migration) error {
 	}
 	return nil
 }
+
+// Remove durably removes the migration, if there is one.
+func (s Store) Remove() error { return s.file.Remove(s.files) }
