@@ -5,6 +5,9 @@
 // reports which files were created, modified, renamed or deleted between two moments, and how many changed bytes each
 // accounts for.
 //
+// On a volume with several systems, such as a datastore, every path starts with the label of its file system, and Files.Image returns
+// a whole logical volume.
+//
 // For ext4 and XFS, the journal is replayed in memory, so files appear as a mount would show them. For NTFS, changes that
 // are only in the log are not visible.
 package origin

@@ -25,6 +25,8 @@ type Files struct {
 	locations []location
 	unread    []layout.Unreadable
 	mounts    map[string]*mount // by mount point
+	images    []*layout.Image
+	rivals    []string // labels of the roots if the volume has several machines; mounts is then nil
 }
 
 // OpenFiles finds the file systems on a volume of size bytes, and their mount points.
@@ -48,23 +50,28 @@ func OpenMachine(ctx context.Context, disks []layout.Disk) (*Files, error) {
 		return nil, err
 	}
 	f, err := newFiles(ctx, found, disks)
-	if err == nil && f.mounts == nil && alone.mounts != nil {
+	if err == nil && f.mounts == nil && f.rivals == nil && alone.mounts != nil {
+		alone.images = f.images
 		return alone, nil
 	}
 	return f, err
 }
 
 func newFiles(ctx context.Context, found *layout.Layout, disks []layout.Disk) (*Files, error) {
-	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread, locations: describeSystems(found)}
-	root, _, err := rootOf(ctx, found, f.locations)
-	if root >= 0 {
-		err = f.mountAll(ctx, root, disks)
+	f := &Files{name: found.Name(), systems: found.Systems, unread: found.Unread, images: found.Images, locations: describeSystems(found)}
+	root, rivals, err := rootOf(ctx, found, f.locations)
+	f.rivals = rivals
+	if root != nil {
+		err = f.mountAll(ctx, root.index, disks)
 	}
 	return f, err
 }
 
 // FileSystem summarizes the volume's layout for the user. It returns "" if nothing was recognized.
 func (f *Files) FileSystem() string { return f.name }
+
+// SeveralSystems reports whether the volume may hold several machines, so that every path must start with a label.
+func (f *Files) SeveralSystems() bool { return f.rivals != nil }
 
 // ReplayWarning explains to the user why a file system's journal was not replayed completely. It returns "" if none has this
 // problem.
@@ -101,7 +108,7 @@ func (f *Files) PathWarning(p string) string {
 // Entry is a name in a directory.
 type Entry struct {
 	Name   string
-	Path   string // path by which Find and List reach the entry
+	Path   string // path by which Find and List reach the entry, or Image if it is a logical volume
 	Inode  *fs.Inode
 	Target string // of a symbolic link; "" if it cannot be read
 }
@@ -115,8 +122,11 @@ type Listing struct {
 }
 
 // List returns the content of a directory, or nil if it does not exist. The listing of "/" also includes the file systems whose
-// mount points are unknown.
+// mount points are unknown, and the logical volumes if there is no root. Its errors are those of Find.
 func (f *Files) List(ctx context.Context, dir string) (*Listing, error) {
+	if f.SeveralSystems() && path.IsAbs(dir) && path.Clean(dir) != "/" {
+		return nil, f.ambiguous(dir)
+	}
 	dir, err := f.follow(ctx, cmp.Or(dir, "/"))
 	if err != nil {
 		return nil, err
@@ -135,7 +145,7 @@ func (f *Files) List(ctx context.Context, dir string) (*Listing, error) {
 	if isRoot && err == nil {
 		var others []Entry
 		others, err = f.unmounted()
-		out.Entries = append(out.Entries, others...)
+		out.Entries = slices.Concat(out.Entries, others, f.imageEntries())
 	}
 	slices.SortFunc(out.Entries, func(a, b Entry) int {
 		return cmp.Or(cmp.Compare(b2i(b.Inode.Type == fs.Dir), b2i(a.Inode.Type == fs.Dir)), cmp.Compare(a.Name, b.Name))
@@ -252,8 +262,11 @@ type FileID struct {
 func (f *FileAt) ID() FileID { return FileID{f.mount.system, f.Inode.Number} }
 
 // Find returns the file at path p, or nil if there is none. It follows symbolic links in all but the last component,
-// and in the last one too if p ends with a slash. The error may be a MountError.
+// and in the last one too if p ends with a slash. The error may be a MountError or an AmbiguousError.
 func (f *Files) Find(ctx context.Context, p string) (*FileAt, error) {
+	if f.SeveralSystems() && path.IsAbs(p) {
+		return nil, f.ambiguous(p)
+	}
 	dir, name := path.Split(p)
 	dir, err := f.follow(ctx, dir)
 	if err != nil || dir == "" {

@@ -14,6 +14,7 @@ import (
 type location struct {
 	label string // position on the volume, such as "partition 2"
 	disk  int
+	uuid  string
 	links []string // its paths below /dev/disk
 	mount string   // mount point; if it is unknown (""), paths start with label
 }
@@ -37,14 +38,14 @@ func (s *location) outside(p string) string {
 // machine. File systems that fstab does not list are addressed by their label.
 func locationsOf(ctx context.Context, found *layout.Layout) ([]location, error) {
 	locations := describeSystems(found)
-	root, table, err := rootOf(ctx, found, locations)
-	if root < 0 {
+	root, _, err := rootOf(ctx, found, locations)
+	if root == nil {
 		return locations, err
 	}
-	locations[root].mount = "/"
-	top := rootDevice(table)
-	for _, e := range table {
-		if i := named(locations, e.device, top, locations[root]); i >= 0 && e.dir != "/" && locations[i].mount == "" {
+	locations[root.index].mount = "/"
+	top := rootDevice(root.table)
+	for _, e := range root.table {
+		if i := named(locations, e.device, top, locations[root.index]); i >= 0 && e.dir != "/" && locations[i].mount == "" {
 			locations[i].mount = e.dir
 		}
 	}
@@ -55,70 +56,35 @@ func describeSystems(found *layout.Layout) []location {
 	locations := make([]location, len(found.Systems))
 	for i, s := range found.Systems {
 		uuid, name := identity(s.FileSystem)
-		locations[i] = location{label: s.Label, disk: s.Disk, links: append(s.DeviceLinks(), "by-uuid/"+strings.ToLower(uuid), "by-label/"+name)}
+		links := append(s.DeviceLinks(), "by-uuid/"+strings.ToLower(uuid), "by-label/"+name)
+		locations[i] = location{label: s.Label, disk: s.Disk, uuid: uuid, links: links}
 	}
 	return locations
-}
-
-// rootOf returns the index of the root file system and its fstab, or -1 if none is found. Because a copy of a root also has an fstab,
-// it prefers a file system whose fstab mounts that same file system at "/". The second choice is one that contains
-// Windows, or whose fstab names a root that is not on this volume. The last choice is the only file system, unless the
-// root could be in a part of the volume that cannot be read. A root on another disk counts only if the first disk has its /boot.
-func rootOf(ctx context.Context, found *layout.Layout, locations []location) (root int, table []fstabEntry, err error) {
-	root = -1
-	var own []int
-	for i, s := range found.Systems {
-		entries, err := readFstab(ctx, s)
-		top := rootDevice(entries)
-		bootsFromFirst := func(e fstabEntry) bool {
-			boot := named(locations, e.device, top, locations[i])
-			return e.dir == "/boot" && boot >= 0 && locations[boot].disk == 0
-		}
-		if s.Disk == 0 {
-			own = append(own, i)
-		} else if !slices.ContainsFunc(entries, bootsFromFirst) {
-			continue
-		}
-		var windows *fs.Inode
-		if err == nil && s.Kind() == "ntfs" {
-			windows, err = lookUp(ctx, s, "/Windows/System32")
-		}
-		switch {
-		case err != nil:
-			return -1, nil, err
-		case top != "" && named(locations[i:i+1], top, top, locations[i]) >= 0:
-			return i, entries, nil
-		case root < 0 && (windows != nil || top != "" && named(locations, top, top, locations[i]) < 0):
-			root, table = i, entries
-		}
-	}
-	if root < 0 && len(own) == 1 && !slices.ContainsFunc(found.Unread, layout.Unreadable.MayBeRoot) {
-		root = own[0]
-	}
-	return root, table, nil
 }
 
 var partitionName = regexp.MustCompile(`^/dev/([^/]*?\d+p|[^/]*?[^\d/])(\d+)$`)
 
 // named returns the index of the file system that an fstab device field refers to, or -1. top is the device field of the root. Copies
-// have the same names, so a file system on another disk than the root's must be the only match, or a member of a mirror.
+// have the same names, so there must be only one match, or the members of one mirror. Matches on the root's disk take precedence.
 func named(locations []location, device, top string, root location) int {
-	is, match, ambiguous := matcher(device, top, root.label), -1, false
+	is := matcher(device, top, root.label)
+	onRootDisk := slices.ContainsFunc(locations, func(s location) bool { return s.disk == root.disk && is(s) })
+	match := -1
 	for i, s := range locations {
 		switch {
-		case !is(s):
-		case s.disk == root.disk:
-			return i
+		case !is(s), onRootDisk && s.disk != root.disk:
 		case match < 0:
 			match = i
-		case !strings.Contains(s.label, "md member") || !strings.Contains(locations[match].label, "md member"):
-			ambiguous = true
+		case !s.mirrors(locations[match]):
+			return -1
 		}
 	}
-	if ambiguous {
-		return -1
-	}
 	return match
+}
+
+// mirrors reports whether s and other are one file system on two members of an MD array.
+func (s *location) mirrors(other location) bool {
+	return s.uuid == other.uuid && strings.Contains(s.label, "md member") && strings.Contains(other.label, "md member")
 }
 
 // matcher returns the test for an fstab device field. A name like /dev/sda2 matches only if it is on the same disk as top, and top's

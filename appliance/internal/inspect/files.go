@@ -125,6 +125,9 @@ func (s *Inspector) FilePlace(ctx context.Context, volume, path string) (api.Fil
 		return api.FilePlace{}, err
 	}
 	f, err := files.Find(ctx, path)
+	if ambiguous, ok := errors.AsType[*origin.AmbiguousError](err); ok {
+		err = pointdev.AdviseChoices(path, ambiguous, "weir", "explain", volume, "--file")
+	}
 	if errors.As(err, new(*origin.MountError)) {
 		err = fmt.Errorf("%w: file %q on %s: %w", api.ErrNotFound, path, volume, err)
 	}

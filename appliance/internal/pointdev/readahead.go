@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/classify/origin"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/target"
+	"github.com/weirstor/weir/target/shell"
 )
 
 const (
@@ -91,11 +92,29 @@ func OpenFiles(ctx context.Context, d target.Device) (*origin.Files, error) {
 	return f, nil
 }
 
+// choicesShown limits the commands that AdviseChoices prints.
+const choicesShown = 10
+
+// AdviseChoices returns the error for an ambiguous name. Its advice is the given command, once with each choice as the last argument.
+func AdviseChoices(name string, e *origin.AmbiguousError, command ...string) error {
+	var lines []string
+	for _, choice := range e.Choices[:min(len(e.Choices), choicesShown)] {
+		lines = append(lines, shell.Join(command...)+" "+shell.Word(choice))
+	}
+	text := "Name the one that you mean"
+	if len(e.Choices) > choicesShown {
+		text += fmt.Sprintf("; these are the first %d of %d", choicesShown, len(e.Choices))
+	}
+	return api.Advise(fmt.Errorf("%w: %q: %w", api.ErrInvalid, name, e), "%s", api.Step(text, lines...))
+}
+
 // GuestPath returns the path in files that a user means: the one that p stands for in a listing (see api.EscapePath) if it exists,
 // and otherwise p itself.
 func GuestPath(ctx context.Context, files *origin.Files, p string) (string, error) {
 	if unescaped := api.UnescapePath(p); unescaped != p {
-		if f, err := files.Find(ctx, unescaped); f != nil || err != nil && !errors.As(err, new(*origin.MountError)) {
+		f, err := files.Find(ctx, unescaped)
+		unresolved := errors.As(err, new(*origin.MountError)) || errors.As(err, new(*origin.AmbiguousError))
+		if f != nil || (err != nil && !unresolved) {
 			return unescaped, err
 		}
 	}

@@ -25,15 +25,19 @@ func (s *Reader) PointArchive(ctx context.Context, in calls.ReadPointArchiveIn, 
 		return err
 	}
 	defer release()
-	files, top, err := openFile(ctx, d, in.Path, in.IgnoreJournal)
+	opened, err := openPath(ctx, d, in.Path, in.IgnoreJournal)
 	if err != nil {
 		return err
 	}
+	if opened.image != nil {
+		return s.archiveImage(ctx, d, opened.image, begin)
+	}
+	top := opened.file
 	name := path.Base(top.Path)
 	if strings.HasSuffix(top.Path, "/") { // the root of a file system has no name
 		name, _, _ = strings.Cut(d.Name, "@")
 	}
-	return writeArchive(ctx, begin(name), files, top, name)
+	return writeArchive(ctx, begin(name), opened.files, top, name)
 }
 
 // writeArchive writes the tree at top to out, under the given name.

@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/classify/origin"
+	"github.com/weirstor/weir/replicate/rpc"
 )
 
 // filesKept is how long the file systems of a point stay open between requests. Opening them again means reading their journals
@@ -63,21 +64,30 @@ func (r *fileSystemCache) forget() {
 // guestVolume is a volume at a point, with the other volumes of that point, which its file systems may mount.
 type guestVolume struct {
 	*pointdev.Device
-	others []*pointdev.Device
-	advice string // for files that only a kernel can read
+	others    []*pointdev.Device
+	advice    string // for files that only a kernel can read
+	info      *rpc.PointInfo
+	reference string // GROUP/VOLUME@POINT, for printed commands
+}
+
+func (d *guestVolume) disks() []*pointdev.Device {
+	return append([]*pointdev.Device{d.Device}, d.others...)
 }
 
 func (d *guestVolume) openFiles(ctx context.Context) (*origin.Files, error) {
 	var disks []layout.Disk
-	for _, x := range append([]*pointdev.Device{d.Device}, d.others...) {
+	for _, x := range d.disks() {
 		name, _, _ := strings.Cut(x.Name, "@")
 		disks = append(disks, layout.Disk{View: pointdev.NewReadAhead(x), Name: name, Size: x.Size()})
 	}
 	return origin.OpenMachine(ctx, disks)
 }
 
-// explain adds advice to the error for a path below a mount that cannot be resolved.
-func (d *guestVolume) explain(path string, err error) error {
+// explain adds advice to the error for a path that is ambiguous, or below a mount that cannot be resolved. command is ls or get.
+func (d *guestVolume) explain(command, path string, err error) error {
+	if ambiguous, ok := errors.AsType[*origin.AmbiguousError](err); ok {
+		return pointdev.AdviseChoices(path, ambiguous, "weir", "snapshot", command, d.reference)
+	}
 	if errors.As(err, new(*origin.MountError)) {
 		return api.Advise(fmt.Errorf("%w: %q in %s: %w", api.ErrNotFound, path, d.Name, err), "%s", d.advice)
 	}
@@ -103,7 +113,8 @@ func (s *Reader) volumeInPoint(ctx context.Context, group, point, volume string)
 	if err != nil {
 		return nil, err
 	}
-	d := &guestVolume{Device: named, advice: attach.MountClone(group + "/" + named.Name)}
+	reference := group + "/" + named.Name
+	d := &guestVolume{Device: named, info: p, reference: reference, advice: attach.MountClone(reference)}
 	for _, v := range p.Volumes {
 		if other, err := pointdev.At(s.cluster.Calls, p, v.Name, point); err == nil && other.Name != named.Name { // not one in its first sync
 			d.others = append(d.others, other)
@@ -123,7 +134,7 @@ func (s *Reader) PointFiles(ctx context.Context, group, point, volume, path stri
 		return err
 	})
 	out.Point = point
-	return out, d.explain(path, err)
+	return out, d.explain("ls", path, err)
 }
 
 func listPoint(ctx context.Context, d *guestVolume, files *origin.Files, path string, limit int) (api.PointFiles, error) {
@@ -139,6 +150,9 @@ func listPoint(ctx context.Context, d *guestVolume, files *origin.Files, path st
 	}
 	if why := files.ReplayWarning(); why != "" {
 		out.Notes = append(out.Notes, "The latest changes to a file system may be missing: "+why+". A mounted clone shows them.")
+	}
+	if path == "/" && files.SeveralSystems() {
+		out.Notes = append(out.Notes, "This volume holds several systems or VM disks. Start a path with the name of a directory below, as in NAME:/etc.")
 	}
 	if path == "/" {
 		out.Notes = append(out.Notes, files.Unreadable()...)
@@ -180,28 +194,38 @@ func notInPoint(what, path string, d *guestVolume, files *origin.Files) error {
 	return err
 }
 
-// openFile finds a file that can be read. It does not use the cache, because the content is read while others browse.
-func openFile(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (*origin.Files, *origin.FileAt, error) {
+// openedPath is either a file with its file systems, or a logical volume.
+type openedPath struct {
+	files *origin.Files
+	file  *origin.FileAt
+	image *layout.Image
+}
+
+// openPath finds a file or a logical volume that can be read. It does not use the cache, because the content is read while others browse.
+func openPath(ctx context.Context, d *guestVolume, path string, ignoreJournal bool) (openedPath, error) {
 	files, err := d.openFiles(ctx)
 	if err != nil {
-		return nil, nil, err
+		return openedPath{}, err
+	}
+	if image, err := d.findImage(files, path); image != nil || err != nil {
+		return openedPath{image: image}, err
 	}
 	files.IgnoreJournal = ignoreJournal
 	if path, err = pointdev.GuestPath(ctx, files, cmp.Or(path, "/")); err != nil {
-		return nil, nil, err
+		return openedPath{}, err
 	}
 	f, err := files.Find(ctx, path)
 	if f == nil {
-		return nil, nil, cmp.Or(d.explain(path, err), notInPoint("file", path, d, files))
+		return openedPath{}, cmp.Or(d.explain("get", path, err), notInPoint("file", path, d, files))
 	}
 	if err = f.Check(); err == nil {
-		return files, f, nil
+		return openedPath{files: files, file: f}, nil
 	}
 	advice := d.advice
 	if errors.Is(err, origin.ErrJournal) {
 		advice = api.Steps(advice, "Or add --ignore-journal, and check the files that were changed shortly before the point.")
 	}
-	return nil, nil, api.Advise(api.Unsupported(fmt.Errorf("%q %w", path, err)), "%s", advice)
+	return openedPath{}, api.Advise(api.Unsupported(fmt.Errorf("%q %w", path, err)), "%s", advice)
 }
 
 // PointFile implements admin.PointFiles.
@@ -210,10 +234,14 @@ func (s *Reader) PointFile(ctx context.Context, in calls.ReadPointFileIn) (admin
 	if err != nil {
 		return nil, err
 	}
-	_, f, err := openFile(ctx, d, in.Path, in.IgnoreJournal)
+	opened, err := openPath(ctx, d, in.Path, in.IgnoreJournal)
 	if err != nil {
 		return nil, err
 	}
+	if opened.image != nil {
+		return opened.image, nil
+	}
+	f := opened.file
 	if f.Inode.Type != fs.File {
 		return nil, api.Advise(fmt.Errorf("%w: %q is of type %s, and only files have content", api.ErrInvalid, f.Path, f.Inode.Type),
 			"add --tar to get it as an archive")

@@ -32,11 +32,11 @@ func FindOnDisks(disks []Disk) (*Layout, error) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(l.split)) {
 		lv := l.split[id]
-		l.disk = lv.disk
+		l.disk = lv.image.Disk
 		if !lv.complete() {
-			l.addUnreadable(Unreadable{LogicalVolume, lv.label, notLinear})
-		} else if err := l.probe(lv.device, lv.label, maxDepth-2); err != nil {
-			l.addUnreadable(Unreadable{LogicalVolume, lv.label, err.Error()})
+			l.refuseImage(lv.image, notLinear)
+		} else if err := l.probeImage(lv.image, lv.device, lv.size, maxDepth-3); err != nil {
+			l.addUnreadable(Unreadable{LogicalVolume, lv.image.Label, err.Error()})
 		}
 	}
 	l.names = names
@@ -59,8 +59,7 @@ func (c concatenation) ReadAt(p []byte, off int64) error {
 
 // splitLV collects the parts of a logical volume that lies on several physical volumes.
 type splitLV struct {
-	label         string
-	disk          int
+	image         *Image
 	size, version int64
 	device        *layer
 }
@@ -71,8 +70,9 @@ func (l *Layout) addPart(vg *lvmVG, lv lvmLV, pv *layer, label string) {
 	switch {
 	case len(part.segs) == 0:
 	case s == nil:
-		l.split[lv.id] = &splitLV{join(label, "lvm "+vg.name+"/"+lv.name), l.disk, lv.extents * vg.extent, vg.version, part}
+		l.split[lv.id] = &splitLV{l.newImage(vg, lv.name, label), lv.extents * vg.extent, vg.version, part}
 	case s.version == vg.version:
+		s.image.Why = cmp.Or(s.image.Why, vg.doubt)
 		s.device.segs, s.device.doubt = append(s.device.segs, part.segs...), cmp.Or(s.device.doubt, part.doubt)
 	}
 }
@@ -80,12 +80,5 @@ func (l *Layout) addPart(vg *lvmVG, lv lvmLV, pv *layer, label string) {
 // complete sorts the parts, and reports whether each byte is in exactly one of them.
 func (s *splitLV) complete() bool {
 	slices.SortFunc(s.device.segs, func(a, b segment) int { return cmp.Compare(a.in, b.in) })
-	var end int64
-	for _, seg := range s.device.segs {
-		if seg.in != end {
-			return false
-		}
-		end += seg.n
-	}
-	return end == s.size
+	return s.device.covers(s.size)
 }

@@ -19,6 +19,8 @@ type layer struct {
 	doubt string
 	// alias and id are the device's paths below /dev/disk by its name and by its UUID, such as "by-partlabel/home", or "".
 	alias, id string
+	// partitioned is set once a partition table has been found on the device.
+	partitioned bool
 }
 
 // whole returns a layer that consists of the n bytes at offset off of the volume.
@@ -51,6 +53,18 @@ func (l *layer) size() int64 {
 	}
 	last := l.segs[len(l.segs)-1]
 	return last.in + last.n
+}
+
+// covers reports whether each of size bytes is in exactly one segment.
+func (l *layer) covers(size int64) bool {
+	var end int64
+	for _, s := range l.segs {
+		if s.in != end {
+			return false
+		}
+		end += s.n
+	}
+	return end == size
 }
 
 // each maps the n bytes at inner offset off to the volume. It calls f with the inner offset, volume offset and length of

@@ -11,11 +11,11 @@ import (
 	"github.com/weirstor/weir/classify/fs/xfs"
 )
 
-// These limits stop the search in layers that are crafted to contain themselves. They bound the nesting depth (array,
-// partition, logical volume, partition), the number of layers examined, and the segments of one layer. Anything beyond
-// them is ignored.
+// These limits stop the search in layers that are crafted to contain themselves. They bound the nesting depth (volume, partition,
+// a VM's logical volume, its partition, its own logical volume), the number of layers examined, and the segments of one layer.
+// Anything beyond them is ignored.
 const (
-	maxDepth    = 4
+	maxDepth    = 5
 	maxLayers   = 1024
 	maxSegments = 1 << 16
 )
@@ -24,6 +24,7 @@ const (
 type Layout struct {
 	Systems    []Found
 	Unread     []Unreadable // filled by Survey, and by Find with replay
+	Images     []*Image     // the logical volumes; filled by Find with replay
 	names      []string
 	add        func(off, n int64, kind fs.Region)
 	replay     bool
@@ -191,6 +192,7 @@ func (l *Layout) partitions(on *layer, label string, depth int) (bool, error) {
 	if err != nil || table == "" {
 		return false, wrap(err, "partition table", label)
 	}
+	on.partitioned = true
 	before := len(l.names)
 	for _, p := range parts {
 		in, name, known := on.within([]segment{{0, p.len, p.off}}), join(label, fmt.Sprintf("partition %d", p.number)), len(l.names)

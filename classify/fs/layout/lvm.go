@@ -3,6 +3,7 @@ package layout
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/crc32"
 
 	"github.com/weirstor/weir/classify/fs"
 	"github.com/weirstor/weir/target"
@@ -35,8 +36,14 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 	}
 	before, first := len(l.names), len(l.Systems)
 	vg := parseVG(text, pv.uuid)
+	if l.replay {
+		vg.doubt, err = pv.doubt(on, text)
+		if err != nil {
+			return true, wrap(err, "array superblock", label)
+		}
+	}
 	for _, lv := range vg.volumes {
-		if err := l.probe(vg.deviceOf(lv, on), join(label, "lvm "+vg.name+"/"+lv.name), depth+1); err != nil {
+		if err := l.probeImage(l.newImage(vg, lv.name, label), vg.deviceOf(lv, on), lv.extents*vg.extent, depth+1); err != nil {
 			return true, err
 		}
 	}
@@ -51,10 +58,13 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 		l.Systems[i].beside = true
 	}
 	for _, name := range vg.others {
-		l.addUnreadable(Unreadable{LogicalVolume, join(label, "lvm "+vg.name+"/"+name), notLinear})
+		l.refuseImage(l.newImage(vg, name, label), notLinear)
 	}
 	for _, name := range vg.merging {
-		l.addUnreadable(Unreadable{LogicalVolume, join(label, "lvm "+vg.name+"/"+name), "an LVM snapshot is being merged into it"})
+		l.refuseImage(l.newImage(vg, name, label), "an LVM snapshot is being merged into it")
+	}
+	for _, name := range vg.snapshots { // users know them by these names, although the metadata marks them as hidden
+		l.addImage(l.newImage(vg, name, label))
 	}
 	l.prefix("lvm", before)
 	return true, nil
@@ -64,6 +74,23 @@ func (l *Layout) physical(on *layer, label string, depth int) (bool, error) {
 type lvmPV struct {
 	uuid string // 32 characters, without the dashes of the text form
 	mdas []target.Range
+	// checksum is stored with the text that readMDA has read last.
+	checksum uint32
+}
+
+// lvmChecksumSeed starts LVM's CRC-32, which is inverted neither before nor after (lib/misc/crc.c).
+const lvmChecksumSeed uint32 = 0xf597a6cf
+
+// doubt explains why the metadata text may not describe the bytes of the device. It returns "" if there is no sign of that.
+func (pv *lvmPV) doubt(on *layer, text []byte) (string, error) {
+	if ^crc32.Update(^lvmChecksumSeed, crc32.IEEETable, text) != pv.checksum {
+		return "the checksum of the LVM metadata is wrong", nil
+	}
+	member, mirror, err := trailingMD(on, 0)
+	if member && !mirror {
+		return "it is on a member of an MD array that is not a complete mirror", nil
+	}
+	return "", err
 }
 
 // findPV reads the label of a physical volume. It returns nil if there is none.
@@ -111,7 +138,7 @@ func (l *Layout) metadata(on *layer, pv *lvmPV) ([]byte, error) {
 		if l.text > maxLVMTexts {
 			return nil, nil
 		}
-		if text, err := readMDA(on, a); err != nil || text != nil {
+		if text, err := pv.readMDA(on, a); err != nil || text != nil {
 			l.text += int64(len(text))
 			return text, err
 		}
@@ -120,7 +147,7 @@ func (l *Layout) metadata(on *layer, pv *lvmPV) ([]byte, error) {
 }
 
 // readMDA reads the newest text of a metadata area, which is a one-sector header followed by a ring buffer.
-func readMDA(on *layer, area target.Range) ([]byte, error) {
+func (pv *lvmPV) readMDA(on *layer, area target.Range) ([]byte, error) {
 	var h [512]byte
 	if area.Len <= 512 || area.Off+area.Len > on.size() {
 		return nil, nil
@@ -135,6 +162,7 @@ func readMDA(on *layer, area target.Range) ([]byte, error) {
 	if off < 512 || off >= uint64(area.Len) || n == 0 || n > maxLVMText || n > uint64(area.Len)-512 {
 		return nil, nil
 	}
+	pv.checksum = binary.LittleEndian.Uint32(h[56:])
 	text := make([]byte, n)
 	first := min(int64(n), area.Len-int64(off))
 	if err := on.ReadAt(text[:first], area.Off+int64(off)); err != nil {

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,17 +9,19 @@ import (
 
 // lvmVG is a volume group as one of its physical volumes sees it.
 type lvmVG struct {
-	others   []string // visible logical volumes that are not linear
-	split    []lvmLV  // linear logical volumes that are not on this physical volume alone
-	id       string
-	version  int64    // of the metadata
-	merging  []string // logical volumes into which a snapshot is being merged
-	name     string
-	extent   int64 // bytes
-	peStart  int64 // byte offset of the first physical extent
-	self     string
-	volumes  []lvmLV
-	segments int // number of segments parsed so far
+	others    []string // visible logical volumes that are not linear
+	split     []lvmLV  // linear logical volumes that are not on this physical volume alone
+	id        string
+	version   int64    // of the metadata
+	merging   []string // logical volumes into which a snapshot is being merged
+	snapshots []string // logical volumes that hold the changed blocks of a snapshot
+	doubt     string   // why the extents may not be where the metadata says; a file system confirms its place, but an Image cannot
+	name      string
+	extent    int64 // bytes
+	peStart   int64 // byte offset of the first physical extent
+	self      string
+	volumes   []lvmLV
+	segments  int // number of segments parsed so far
 }
 
 // lvmLV is a logical volume all of whose segments are linear.
@@ -69,6 +72,7 @@ func parseVG(text []byte, uuid string) *lvmVG {
 		}
 		if lvs := n.section("logical_volumes"); lvs != nil {
 			vg.merging = mergeTargets(lvs)
+			vg.snapshots = snapshotStores(lvs)
 			for _, lv := range lvs.sections {
 				vg.addLV(lv)
 			}
@@ -88,6 +92,18 @@ func mergeTargets(lvs *lvmNode) (origins []string) {
 		}
 	}
 	return origins
+}
+
+// snapshotStores returns the logical volumes in which snapshots keep their blocks. Their own segments look linear.
+func snapshotStores(lvs *lvmNode) (stores []string) {
+	for _, lv := range lvs.sections {
+		for _, s := range lv.sections {
+			if name := cmp.Or(s.text("cow_store"), s.text("merging_store")); name != "" && len(stores) < maxLVMSegments {
+				stores = append(stores, name)
+			}
+		}
+	}
+	return stores
 }
 
 // addLV adds a visible logical volume to vg.volumes, vg.split or vg.others. A hidden one is skipped

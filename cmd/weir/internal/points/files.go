@@ -18,7 +18,8 @@ func listFilesCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls VOLUME@POINT [PATH]", ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText), Short: "List a directory of a volume as it was at a point",
 		Long: "Reads ext4, XFS and NTFS without mounting them. Paths are those of the machine itself. A file system that its /etc/fstab\n" +
-			"does not list appears under its location, as in \"partition 2:/etc\". A byte that is not UTF-8 is shown as \\xNN, and is\n" +
+			"does not list appears under its location, as in \"partition 2:/etc\". If the volume holds several systems, all of them\n" +
+			"appear in that way, and logical volumes are listed as files. A byte that is not UTF-8 is shown as \\xNN, and is\n" +
 			"accepted in that form.\n\n" + lookup.PointHelp,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.PointFiles, error) {

@@ -41,14 +41,15 @@ type restored struct {
 func getFileCommand(r *cli.Remote) *cobra.Command {
 	g := &getFlags{remote: r}
 	c := &cobra.Command{
-		Use: "get VOLUME@POINT PATH", ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText), Short: "Restore a file or a directory from a point",
+		Use: "get VOLUME@POINT PATH", ValidArgsFunction: cli.Complete(cli.PointNames, cli.FreeText), Short: "Restore a file, a directory or a logical volume from a point",
 		Long: "Restores a file or a directory tree to --out, which must not exist yet. The files belong to you, and only you can read them.\n" +
 			"With --preserve they get their original owners, modes, times, ACLs and extended attributes; owners and devices need root.\n" +
 			"From NTFS, only the times are preserved. A tar archive always has all metadata.\n\n" +
+			"If PATH names an LVM logical volume as GROUP/VOLUME, such as the disk of one VM on a datastore, the result is a sparse raw image.\n\n" +
 			"Files that are encrypted, compressed or damaged are skipped and listed, and the exit code is then 1. Mount a clone of the\n" +
 			"point to get them.\n\n" + lookup.PointHelp,
 		Example: "  weir snapshot get web@monday /etc/nginx --preserve\n  weir snapshot get web@14:00 /etc/motd --out -\n" +
-			"  weir snapshot get web@monday /var/www --tar --out www.tar",
+			"  weir snapshot get web@monday /var/www --tar --out www.tar\n  weir snapshot get store@monday san/vm-101-disk-0 --out vm-101.raw",
 		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			return r.Do(func(d *client.Client) error { return g.run(c, d, args) })
