@@ -12,7 +12,7 @@
 //	fallbackView  reads from the provider's previous point where the gateway's copy is damaged
 //	partialOld    is the old content of a group without a local copy, whose large rounds are staged (staging.go)
 //	resyncPolicy  decides when to resend whole blocks, because no node can build on the previous point
-//	pacer         chooses the packaging effort during a burst of writes
+//	pacer         chooses the packaging effort, from a budget of processor time and the speed of the link
 //	outbox        uploads the packs of one epoch
 //	volumeDedup   deduplicates against blocks that the provider already stores
 //	indexer       adds existing volume content to the encoder's index

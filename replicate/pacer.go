@@ -13,116 +13,115 @@ const (
 	// counts as a burst.
 	burstMin = 16 << 20
 
+	// steadyMax is the size in bytes from which an epoch of large writes is never part of a steady stream.
+	steadyMax = 48 << 20
+
 	// firstRoundBacklog is the least that is assumed to follow an epoch of a machine's first copy.
 	firstRoundBacklog = 64 << 20
 
 	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they are not overlapped.
 	overlapMax = 10 * time.Second
 
-	// hurryRate is the link rate, in bytes per second, below which a burst never uses codec.PaceCPUBound. One epoch that was
-	// slow to package says little about the next.
-	hurryRate = 50e6
-
-	// slowRate is the link rate, in bytes per second, that the strongest compressor fills on two cores. It is measured with epochs
-	// that send at least slowSample bytes.
-	slowRate   = 3e6
-	slowSample = 1 << 20
-
 	// An epoch is scattered if it has at least scatteredWrites writes, of less than scatteredBytes on average. Writes are counted
 	// instead of extents, because the appends to a database's journal form one extent.
 	scatteredWrites = 128
-	scatteredBytes  = 64 << 10
+	scatteredBytes  = 32 << 10
 
-	// catchUpGain is the factor by which codec.PaceCatchUp can be faster than the balanced pace.
-	catchUpGain = 10
+	// Commits that copy whole pages to a journal are longer, up to journalBytes. Their tags predict that they shrink by journalGain.
+	journalBytes = 256 << 10
+	journalGain  = 6
 )
 
-// pacer chooses the packaging effort during a burst, from the bottleneck of the last large epoch, and for scattered epochs that
-// fall behind. It is used by Run's goroutine.
+// pacer chooses the effort for each epoch. A steady stream of writes is held to the processor budget, and a burst adapts to the link.
+// It is used by Run's goroutine.
 type pacer struct {
-	sent, waited float64 // decaying sums of pack bytes, and of seconds spent waiting for the link
+	budget processorBudget
+	link   linkMeter
 
-	least int64 // burstMin
-	pace  codec.Pace
-	took  time.Duration // duration of the last large epoch; 0: there was none
-	burst int64         // bytes of the burst so far; 0: there is none
+	least    int64         // burstMin
+	took     time.Duration // duration of the last large epoch; 0: there was none
+	burst    int64         // bytes of the burst so far; 0: there is none
+	lastBulk time.Time     // when the last epoch was sealed, if it could use bulk packs
+}
 
-	slowLink bool      // the link is slower than slowRate
-	behind   bool      // packaging at the balanced pace does not keep up with the hosts
-	lastBulk time.Time // when the last epoch was sealed, if it could use bulk packs
+// newPacer returns a pacer for a group that shares the given cores with others. all is the load of all of them.
+func newPacer(now func() time.Time, cores int, all *loadAverage) *pacer {
+	return &pacer{least: burstMin, budget: processorBudget{now: now, cores: float64(cores), all: all}}
+}
+
+// demand describes an epoch that is about to be packaged.
+type demand struct {
+	bytes, writes int64
+	backlog       int64 // bytes that wait behind it
+	sealed        time.Time
+	firstRound    bool // it is part of a machine's first copy
+	firstSync     bool // a volume of the group is in its first sync
+	shrinks       bool // its tags predict that it shrinks by journalGain
+	accumulated   bool // it is large only because many small epochs had to wait
+}
+
+// scattered reports whether the writes resemble those of a database.
+func (d demand) scattered() bool {
+	if d.writes < scatteredWrites || d.firstSync {
+		return false
+	}
+	if d.shrinks {
+		return d.bytes < d.writes*journalBytes
+	}
+	return d.bytes < d.writes*scatteredBytes
 }
 
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
 // session equal those already sent.
 type effort struct {
-	pace       codec.Pace
-	bulk       bool // the epoch may use bulk packs: packaging is the bottleneck, or this is a burst on a fast link
-	slowLink   bool
-	bytes      int64 // size of the epoch
-	burstBytes int64 // bytes of the same burst before and after the epoch
+	codec.Effort
+	bytes int64 // size of the epoch
 }
 
-// choose returns the effort for the next epoch, which has the given size. slow means that packaging has been the
-// bottleneck for a long time, regardless of epoch size.
-func (p *pacer) choose(bytes, backlog int64, slow bool) effort {
-	e := effort{bytes: bytes, slowLink: p.slowLink}
-	switch {
-	case bytes >= p.least && (backlog >= p.least || p.burst > 0):
-		e = p.inBurst(bytes, p.burst+backlog)
-	case slow:
-		e.pace, e.bulk = codec.PaceCPUBound, true
+// choose returns the effort for the next epoch.
+func (p *pacer) choose(d demand) effort {
+	if d.firstRound { // all of it is one burst, although the gateway sees no more backlog than it lets the machine write
+		return effort{p.burstEffort(max(d.backlog, firstRoundBacklog)), d.bytes}
 	}
-	if p.burst += bytes; backlog < p.least {
+	large := d.bytes >= p.least && !d.scattered() && !d.accumulated
+	e := codec.Effort{Pressure: p.budget.pressure()}
+	continues := e.Pressure > 0 && d.bytes < steadyMax // no pause came before it
+	e.Steady = !large || continues
+	switch {
+	case large && (p.inBurst(d) || e.Pressure >= codec.MaxPressure):
+		e = p.burstEffort(max(p.burst+d.backlog, p.least))
+	case p.link.slow && (e.Pressure == 0 || !d.scattered()):
+		e.Pressure = codec.SlowLink
+	}
+	p.burst += d.bytes
+	if d.backlog < p.least {
 		p.burst = 0
 	}
-	return e
+	p.lastBulk = time.Time{}
+	if e.Bulk {
+		p.lastBulk = d.sealed
+	}
+	return effort{e, d.bytes}
 }
 
-// inBurst returns the effort for an epoch of a burst that has beside more bytes.
-func (p *pacer) inBurst(bytes, beside int64) effort {
-	e := effort{pace: p.pace, slowLink: p.slowLink, bytes: bytes, burstBytes: beside}
-	e.bulk = p.sent > 0 && p.sent >= hurryRate*p.waited || e.pace == codec.PaceCPUBound
-	if e.bulk && e.pace == codec.PaceBalanced {
-		e.pace = codec.PaceCPUBound // the link is fast and is not the bottleneck
+// inBurst reports whether a large epoch is one of several. A burst with bulk packs continues without a backlog while hosts write at
+// fastRate or more. Otherwise it would end whenever replication catches up, and the next epoch would fall behind again.
+func (p *pacer) inBurst(d demand) bool {
+	fastWriter := !p.lastBulk.IsZero() && float64(d.bytes) >= fastRate*d.sealed.Sub(p.lastBulk).Seconds()
+	return d.backlog >= p.least || p.burst > 0 || fastWriter
+}
+
+// burstEffort returns the effort for an epoch of a burst that has beside more bytes.
+func (p *pacer) burstEffort(beside int64) codec.Effort {
+	e := codec.Effort{Pressure: p.link.burstPressure, BurstBytes: beside}
+	e.Bulk = p.link.fast() || e.Pressure == codec.MaxPressure
+	switch {
+	case e.Bulk && e.Pressure == 0: // the link is fast and is not the bottleneck
+		e.Pressure = codec.MaxPressure
+	case p.link.slow && e.Pressure <= 0:
+		e.Pressure = codec.SlowLink
 	}
 	return e
-}
-
-// chooseFirstRound is choose for a machine's first copy. All of it is one burst, although the gateway sees no more backlog than it lets
-// the machine write.
-func (p *pacer) chooseFirstRound(bytes, backlog int64) effort {
-	return p.inBurst(bytes, max(backlog, firstRoundBacklog))
-}
-
-// chooseSealed is choose for an epoch that was sealed at the given time. A burst with bulk packs continues without a backlog while
-// hosts write at hurryRate or more. Otherwise it would end whenever replication catches up, and the next epoch would fall behind again.
-func (p *pacer) chooseSealed(sealed time.Time, bytes, backlog int64, slow bool) effort {
-	if !p.lastBulk.IsZero() && float64(bytes) >= hurryRate*sealed.Sub(p.lastBulk).Seconds() {
-		p.burst = max(p.burst, p.least)
-	}
-	e := p.choose(bytes, backlog, slow)
-	if p.lastBulk = (time.Time{}); e.bulk {
-		p.lastBulk = sealed
-	}
-	return e
-}
-
-// catchUp raises the pace of a scattered epoch while packaging is behind. Such epochs are slow to package long before they are
-// large enough for a burst.
-func (p *pacer) catchUp(e effort, writes int64) effort {
-	behind := e.pace == codec.PaceCPUBound || e.pace == codec.PaceBalanced && p.behind
-	if behind && writes >= scatteredWrites && e.bytes < writes*scatteredBytes {
-		e.pace = codec.PaceCatchUp
-	}
-	return e
-}
-
-// noteDelay records the stage times of a committed epoch, and whether the next epoch was already sealed by then. Catching up
-// continues until the balanced pace would keep up too. Otherwise every other epoch would fall behind again.
-func (p *pacer) noteDelay(e effort, t stages.Times, nextWaits bool) {
-	packaging := t[stages.Packaging]
-	late := nextWaits && packaging > t.Busy()/3 || e.pace == codec.PaceCatchUp && packaging*catchUpGain > t.Sum()
-	p.behind = late && packaging > 2*t[stages.Link]
 }
 
 // overlaps reports whether it is worth starting the next epoch before this one is committed.
@@ -130,35 +129,31 @@ func (p *pacer) overlaps(e effort) bool {
 	return e.bytes >= p.least && p.took > 0 && p.took < overlapMax
 }
 
-// committed updates the pace from the stage times of a committed epoch. Hurried takes less than half the time and
-// produces a third more bytes, so the thresholds are far apart to avoid oscillation.
-func (p *pacer) committed(e effort, packBytes int64, t stages.Times) {
-	p.noteLinkRate(packBytes, t)
-	if e.bytes < p.least {
-		return
-	}
-	p.took = t.Busy()
-	p.sent, p.waited = p.sent/2+float64(packBytes), p.waited/2+t[stages.Link].Seconds()
-	switch link, packaging := t[stages.Link], t[stages.Packaging]; {
-	case link < packaging/4 && p.sent >= hurryRate*p.waited:
-		// Expensive content makes any link look fast, so a link that was the bottleneck first gets bulk packs with zstd.
-		if e.bulk || e.pace != codec.PaceLinkBound {
-			p.pace = codec.PaceCPUBound
-		}
-	case link > 2*packaging, link > packaging/2 && e.pace != codec.PaceCPUBound && e.pace != codec.PaceCatchUp:
-		p.pace = codec.PaceLinkBound
+// committed records the measurements of an epoch that was packaged with the effort e.
+func (p *pacer) committed(e effort, measured stages.Epoch) {
+	p.budget.charge(&measured)
+	p.link.noteRate(&measured)
+	if e.bytes >= p.least {
+		p.took = measured.Times.Busy()
+		p.link.noteBottleneck(e.Effort, &measured)
 	}
 }
 
-// noteLinkRate decides whether the link is slow. Stronger compression shortens the wait for the link, so the link counts as slow
-// until packaging takes most of the time.
-func (p *pacer) noteLinkRate(packBytes int64, t stages.Times) {
-	if packBytes < slowSample {
-		return
+// demandOf describes the last of epochs, which must list all epochs of g that are in flight.
+func (p *pacer) demandOf(g *intercept.Group, epochs ...*intercept.Epoch) demand {
+	e, pending := epochs[len(epochs)-1], g.Pending()
+	d := demand{
+		bytes:      dataBytes(e.Volumes()),
+		writes:     int64(e.End() - e.First()),
+		backlog:    backlog(g, epochs...),
+		sealed:     e.SealedAt(),
+		firstRound: e.InFirstRound(),
+		firstSync:  firstSyncLeft(g) > 0,
+		shrinks:    e.ExpectedBytes()*journalGain < hostBytes(e),
 	}
-	link, packaging := t[stages.Link], t[stages.Packaging]
-	slow := float64(packBytes) < slowRate*(link+packaging).Seconds()
-	p.slowLink = slow && (link > 2*packaging || p.slowLink && link > packaging/4)
+	fromLog := !pending.Overflow && !d.firstSync && d.bytes <= pending.Bytes
+	d.accumulated = fromLog && pending.Bytes < int64(pending.Epochs)*p.least/4
+	return d
 }
 
 // dataBytes returns the number of bytes to package in the volumes of an epoch, excluding zero extents.
@@ -173,13 +168,18 @@ func dataBytes(volumes []intercept.EpochVolume) (n int64) {
 	return n
 }
 
-// backlog estimates the bytes that wait behind the given epochs in flight, in sealed epochs and unfinished first syncs.
-func backlog(g *intercept.Group, epochs ...*intercept.Epoch) int64 {
-	sealed, left := g.Pending().Bytes, int64(0)
+// firstSyncLeft returns the bytes that the first syncs of g's volumes have not committed yet.
+func firstSyncLeft(g *intercept.Group) (left int64) {
 	for _, v := range g.Volumes() {
 		f, _ := v.FirstSync()
 		left += f.Left
 	}
+	return left
+}
+
+// backlog estimates the bytes that wait behind the given epochs in flight, in sealed epochs and unfinished first syncs.
+func backlog(g *intercept.Group, epochs ...*intercept.Epoch) int64 {
+	sealed, left := g.Pending().Bytes, firstSyncLeft(g)
 	for _, e := range epochs {
 		sealed, left = sealed-hostBytes(e), left-dataBytes(e.Volumes())
 	}

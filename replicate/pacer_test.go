@@ -8,38 +8,36 @@ import (
 	"github.com/weirstor/weir/replicate/stages"
 )
 
-// A scattered epoch uses the catch-up pace if packaging has made it wait, and for as long as the balanced pace would fall behind again.
-func TestPacerCatchesUp(t *testing.T) {
-	const balanced, catchUp = codec.PaceBalanced, codec.PaceCatchUp
-	slowPackaging := stages.Times{stages.Packaging: 100, stages.Link: 10}
+// stoppedPacer returns a pacer whose clock does not advance.
+func stoppedPacer() *pacer {
+	return newPacer(func() time.Time { return time.Unix(1e9, 0) }, 2, new(loadAverage))
+}
+
+// A backlog on a fast link makes a burst of large writes only.
+func TestSteadyWritesAreNoBurst(t *testing.T) {
+	const large = 4 * burstMin
 	for name, c := range map[string]struct {
-		lastPace      codec.Pace
-		last          stages.Times
-		waits         bool
-		writes, bytes int64 // of the next epoch, and of each write
-		want          codec.Pace
+		demand
+		steady bool
 	}{
-		"behind":              {balanced, slowPackaging, true, 1000, 8 << 10, catchUp},
-		"a journal is behind": {balanced, slowPackaging, true, 300, 40 << 10, catchUp},
-		"in time":             {balanced, slowPackaging, false, 1000, 8 << 10, balanced},
-		"few writes":          {balanced, slowPackaging, true, 10, 8 << 10, balanced},
-		"large writes":        {balanced, slowPackaging, true, 1000, 1 << 20, balanced},
-		"slow link":           {balanced, stages.Times{stages.Packaging: 100, stages.Link: 100}, true, 1000, 8 << 10, balanced},
-		"slow provider":       {balanced, stages.Times{stages.Packaging: 100, stages.Quorum: 1000}, true, 1000, 8 << 10, balanced},
-		"just caught up":      {catchUp, stages.Times{stages.Idle: 700, stages.Packaging: 300}, false, 1000, 8 << 10, catchUp},
-		"the load has fallen": {catchUp, stages.Times{stages.Idle: 950, stages.Packaging: 50}, false, 1000, 8 << 10, balanced},
-		"the link is full":    {catchUp, stages.Times{stages.Packaging: 300, stages.Link: 700}, true, 1000, 8 << 10, balanced},
+		"a copy":                         {demand{writes: large / (64 << 10)}, false},
+		"a copy of known files":          {demand{writes: large / (512 << 10), shrinks: true}, false},
+		"a first sync beside a database": {demand{writes: large / (8 << 10), firstSync: true}, false},
+		"pages":                          {demand{writes: large / (8 << 10)}, true},
+		"a journal with whole pages":     {demand{writes: large / (128 << 10), shrinks: true}, true},
+		"a slow writer after a delay":    {demand{writes: large / (1 << 20), accumulated: true}, true},
 	} {
-		p := pacer{least: burstMin}
-		p.noteDelay(effort{pace: c.lastPace}, c.last, c.waits)
-		if got := p.catchUp(p.choose(c.writes*c.bytes, 0, false), c.writes).pace; got != c.want {
-			t.Errorf("%s: pace %d, want %d", name, got, c.want)
+		p := stoppedPacer()
+		p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Packaging: time.Second}})
+		c.bytes, c.backlog = large, large
+		if e := p.choose(c.demand); e.Steady != c.steady || e.Bulk == c.steady {
+			t.Errorf("%s has the effort %+v", name, e)
 		}
 	}
 }
 
 func TestPacerNoticesASlowLink(t *testing.T) {
-	p := pacer{least: burstMin}
+	p := stoppedPacer()
 	for i, c := range []struct {
 		sent            int64
 		link, packaging time.Duration
@@ -53,21 +51,93 @@ func TestPacerNoticesASlowLink(t *testing.T) {
 		{10e3, 0, time.Second, true},
 		{10e6, time.Second, 5 * time.Second, false},
 	} {
-		p.committed(effort{bytes: c.sent}, c.sent, stages.Times{stages.Link: c.link, stages.Packaging: c.packaging})
-		if got := p.choose(1<<20, 0, false).slowLink; got != c.slow {
+		p.committed(effort{bytes: c.sent}, stages.Epoch{PackBytes: c.sent, Times: stages.Times{stages.Link: c.link, stages.Packaging: c.packaging}})
+		if got := p.choose(demand{bytes: 1 << 20, backlog: 0}).Pressure == codec.SlowLink; got != c.slow {
 			t.Errorf("epoch %d: slow link %v, want %v", i, got, c.slow)
 		}
 	}
 }
 
-// If packaging falls behind a link that was the bottleneck, the searches are given up before the compression is.
+// If the packaging of a burst falls behind a link that was the bottleneck, the searches are given up before the compression is.
 func TestPacerLowersTheEffortInSteps(t *testing.T) {
-	p := pacer{least: burstMin, pace: codec.PaceLinkBound}
-	for i, want := range []effort{{pace: codec.PaceLinkBound}, {pace: codec.PaceLinkBound, bulk: true}, {pace: codec.PaceCPUBound, bulk: true}} {
-		e := p.chooseFirstRound(burstMin, 0)
-		if e.pace != want.pace || e.bulk != want.bulk {
+	p := stoppedPacer()
+	p.link.burstPressure = codec.BusyLink
+	for i, want := range []codec.Effort{{Pressure: codec.BusyLink}, {Pressure: codec.BusyLink, Bulk: true}, {Pressure: codec.MaxPressure, Bulk: true}} {
+		e := p.choose(demand{bytes: burstMin, firstRound: true})
+		if e.Pressure != want.Pressure || e.Bulk != want.Bulk {
 			t.Errorf("epoch %d has the effort %+v, want %+v", i, e, want)
 		}
-		p.committed(e, burstMin, stages.Times{stages.Packaging: time.Second})
+		p.committed(e, stages.Epoch{PackBytes: burstMin, Times: stages.Times{stages.Packaging: time.Second}})
+	}
+}
+
+func TestPacer(t *testing.T) {
+	const large = 4 * burstMin
+	p := stoppedPacer()
+	for i, step := range []struct {
+		bytes, backlog int64
+		want           codec.Pressure
+		link           time.Duration // the epoch's wait for the link, against 100 for packaging
+	}{
+		{large, large, 0, 10},
+		{large, large, codec.MaxPressure, 100},
+		{large, large, codec.MaxPressure, 300},
+		{large, large, codec.BusyLink, 40},
+		{large, 0, codec.BusyLink, 0}, // the last of the burst
+		{large, 0, 0, 0},
+		{4096, large, 0, 1000},
+		{large, large, codec.MaxPressure, 0},
+	} {
+		e := p.choose(demand{bytes: step.bytes, backlog: step.backlog})
+		if e.Pressure != step.want {
+			t.Errorf("epoch %d has pressure %v, want %v", i, e.Pressure, step.want)
+		}
+		p.committed(e, stages.Epoch{PackBytes: step.bytes, Times: stages.Times{stages.Packaging: 100, stages.Link: step.link}})
+	}
+	p = stoppedPacer()
+	if p.committed(effort{bytes: large}, stages.Epoch{PackBytes: 10e6, Times: stages.Times{stages.Packaging: time.Minute, stages.Link: time.Second}}); p.link.burstPressure != 0 {
+		t.Errorf("a dear epoch on a link of 10 MB/s leads to pressure %v", p.link.burstPressure)
+	}
+}
+
+// Only a burst on a link that has proved to be fast uses bulk packs.
+func TestPacerChoosesBulk(t *testing.T) {
+	const large = 4 * burstMin
+	for _, c := range []struct {
+		name    string
+		link    time.Duration // that the previous epoch took; 0: there was none
+		backlog int64
+		want    bool
+	}{
+		{"unknown link", 0, large, false},
+		{"100 Mbit/s", 5 * time.Second, large, false},
+		{"1 Gbit/s", 500 * time.Millisecond, large, true},
+		{"faster than packaging", time.Millisecond, large, true},
+		{"no burst", time.Millisecond, 0, false},
+	} {
+		p := stoppedPacer()
+		if c.link > 0 {
+			p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Packaging: 200 * time.Millisecond, stages.Link: c.link}})
+		}
+		if got := p.choose(demand{bytes: large, backlog: c.backlog}).Bulk; got != c.want {
+			t.Errorf("%s: bulk is %v", c.name, got)
+		}
+	}
+}
+
+// Replication that catches up with a fast writer keeps using bulk packs, until the writer slows down.
+func TestBurstContinuesWithFastWriter(t *testing.T) {
+	const large = 4 * burstMin
+	p, sealed := stoppedPacer(), time.Now()
+	p.committed(effort{bytes: large}, stages.Epoch{PackBytes: large, Times: stages.Times{stages.Packaging: time.Second}})
+	for i, step := range []struct {
+		after   time.Duration
+		backlog int64
+		want    bool
+	}{{0, large, true}, {time.Second, 0, true}, {time.Second, 0, true}, {time.Minute, 0, false}, {time.Second, 0, false}} {
+		sealed = sealed.Add(step.after)
+		if got := p.choose(demand{sealed: sealed, bytes: large, backlog: step.backlog}).Bulk; got != step.want {
+			t.Errorf("epoch %d: bulk is %v", i, got)
+		}
 	}
 }

@@ -35,6 +35,7 @@ type Pool struct {
 	width   int         // maximum number of concurrent pieces of one group
 	puts    int         // maximum number of packs in flight, for one group as for all
 	indexes *indexBudget
+	load    loadAverage  // of the packaging of all groups
 	running atomic.Int64 // number of running shippers
 
 	round struct {

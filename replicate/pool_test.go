@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/stages"
 	"github.com/weirstor/weir/tests/testenv"
@@ -209,76 +208,5 @@ func TestIndexIsGivenBackAndLearnedAgain(t *testing.T) {
 	write(file, 512<<10)
 	if r.same(v); r.store.commits[len(r.store.commits)-1].PackBytes() > 1000 {
 		t.Error("a copy of what was known travels as new")
-	}
-}
-
-func TestPacer(t *testing.T) {
-	const large = 4 * burstMin
-	p := pacer{least: burstMin}
-	for i, step := range []struct {
-		bytes, backlog int64
-		want           codec.Pace
-		link           time.Duration // the epoch's wait for the link, against 100 for packaging
-	}{
-		{large, large, codec.PaceBalanced, 10},
-		{large, large, codec.PaceCPUBound, 100},
-		{large, large, codec.PaceCPUBound, 300},
-		{large, large, codec.PaceLinkBound, 40},
-		{large, 0, codec.PaceLinkBound, 0}, // the last of the burst
-		{large, 0, codec.PaceBalanced, 0},
-		{4096, large, codec.PaceBalanced, 1000},
-		{large, large, codec.PaceCPUBound, 0},
-	} {
-		e := p.choose(step.bytes, step.backlog, false)
-		if e.pace != step.want {
-			t.Errorf("epoch %d has pace %d, want %d", i, e.pace, step.want)
-		}
-		p.committed(e, step.bytes, stages.Times{stages.Packaging: 100, stages.Link: step.link})
-	}
-	p = pacer{least: burstMin}
-	if p.committed(effort{bytes: large}, 10e6, stages.Times{stages.Packaging: time.Minute, stages.Link: time.Second}); p.pace != codec.PaceBalanced {
-		t.Errorf("a dear epoch on a link of 10 MB/s leads to pace %d", p.pace)
-	}
-}
-
-// Only a burst on a link that has proved to be fast uses bulk packs.
-func TestPacerChoosesBulk(t *testing.T) {
-	const large = 4 * burstMin
-	for _, c := range []struct {
-		name    string
-		link    time.Duration // that the previous epoch took; 0: there was none
-		backlog int64
-		want    bool
-	}{
-		{"unknown link", 0, large, false},
-		{"100 Mbit/s", 5 * time.Second, large, false},
-		{"1 Gbit/s", 500 * time.Millisecond, large, true},
-		{"faster than packaging", time.Millisecond, large, true},
-		{"no burst", time.Millisecond, 0, false},
-	} {
-		p := pacer{least: burstMin}
-		if c.link > 0 {
-			p.committed(effort{bytes: large}, large, stages.Times{stages.Packaging: 200 * time.Millisecond, stages.Link: c.link})
-		}
-		if got := p.choose(large, c.backlog, false).bulk; got != c.want {
-			t.Errorf("%s: bulk is %v", c.name, got)
-		}
-	}
-}
-
-// Replication that catches up with a fast writer keeps using bulk packs, until the writer slows down.
-func TestBurstContinuesWithFastWriter(t *testing.T) {
-	const large = 4 * burstMin
-	p, sealed := pacer{least: burstMin}, time.Now()
-	p.committed(effort{bytes: large}, large, stages.Times{stages.Packaging: time.Second})
-	for i, step := range []struct {
-		after   time.Duration
-		backlog int64
-		want    bool
-	}{{0, large, true}, {time.Second, 0, true}, {time.Second, 0, true}, {time.Minute, 0, false}, {time.Second, 0, false}} {
-		sealed = sealed.Add(step.after)
-		if got := p.chooseSealed(sealed, large, step.backlog, false).bulk; got != step.want {
-			t.Errorf("epoch %d: bulk is %v", i, got)
-		}
 	}
 }

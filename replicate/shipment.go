@@ -74,12 +74,7 @@ func (s *Shipper) begin(e *intercept.Epoch) {
 
 // effortOf chooses the effort for the last of epochs, which must list all epochs in flight.
 func (s *Shipper) effortOf(epochs ...*intercept.Epoch) effort {
-	e := epochs[len(epochs)-1]
-	if e.InFirstRound() {
-		return s.pacer.chooseFirstRound(dataBytes(e.Volumes()), backlog(s.opt.Group, epochs...))
-	}
-	chosen := s.pacer.chooseSealed(e.SealedAt(), dataBytes(e.Volumes()), backlog(s.opt.Group, epochs...), s.stages.LimitedBy(stages.Packaging))
-	return s.pacer.catchUp(chosen, int64(e.End()-e.First()))
+	return s.pacer.choose(s.pacer.demandOf(s.opt.Group, epochs...))
 }
 
 func (s *Shipper) release() {
@@ -150,11 +145,9 @@ func (s *Shipper) pack(ctx context.Context, h *shipment, p *packager, term uint6
 	states map[ident.VolumeID]leaf.State) {
 	group := s.opt.Group
 	s.share.setImportant(s.important(volumes))
-	p.encoder.SetPace(h.effort.pace, h.effort.burstBytes)
-	p.encoder.SetSlowLink(h.effort.slowLink)
+	p.encoder.SetEffort(h.effort.Effort)
 	p.encoder.WriteUpTo(s.format)
-	p.encoder.AllowBulk(h.effort.bulk)
-	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.bulk)
+	p.dedup = s.startDedup(term, dataBytes(volumes), h.effort.Bulk)
 	ctx, cancel := context.WithCancel(ctx)
 	k := &packing{out: newOutbox(ctx, s.opt.Provider, group.ID(), term, p.dedup, s.share), cancel: cancel, done: make(chan struct{})}
 	if s.hasCopy() {
@@ -248,9 +241,8 @@ func (s *Shipper) committed(number uint64) error {
 	if s.ahead != nil {
 		end = s.stages.EndEarlier
 	}
-	times := end(hostBytes(h.epoch), h.commit.PackBytes())
-	s.pacer.committed(h.effort, h.commit.PackBytes(), times)
-	s.pacer.noteDelay(h.effort, times, s.opt.Group.Pending().Epochs > 0)
+	measured := end(hostBytes(h.epoch), h.commit.PackBytes())
+	s.pacer.committed(h.effort, measured)
 	if h.commit.IsResync() {
 		s.resynced(h.commit, number)
 	}

@@ -73,7 +73,7 @@ type Shipper struct {
 	settings *liveSettings
 	stages   *stages.Meter
 	dedup    dedupPolicy
-	pacer    pacer
+	pacer    *pacer
 	resync   resyncPolicy
 	indexer  *indexer
 	retry    chan struct{} // signalled by Retry to leave the Blocked state
@@ -118,7 +118,7 @@ func NewShipper(opt Options) *Shipper {
 	if opt.Codec.WarmBytes == 0 {
 		opt.Codec.WarmBytes = -1 // the indexer fills the index in the background, so packaging never waits for that
 	}
-	s := &Shipper{opt: opt, pacer: pacer{least: burstMin}, important: important,
+	s := &Shipper{opt: opt, pacer: newPacer(time.Now, Workers(), &opt.Pool.load), important: important,
 		settings: &liveSettings{}, stages: stages.NewMeter(time.Now), act: opt.Act, term: opt.Term, retry: make(chan struct{}, 1), began: time.Now(), resuming: true}
 	s.share = newShare(opt, s.stages)
 	if !opt.SendAll {

@@ -172,7 +172,7 @@ func TestBulkRandom(t *testing.T) {
 				src.writeBulk(v)
 			}
 		}
-		src.encoder.SetPace(codec.Pace(i%3), 0)
+		src.encoder.SetEffort(codec.Effort{Pressure: []codec.Pressure{0, codec.MaxPressure, codec.BusyLink}[i%3]})
 		p := n.ingest(src)
 		linked += n.store.PackStore.Linked()
 		keep = src.forget(append(keep, p), p)

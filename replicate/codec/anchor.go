@@ -29,21 +29,31 @@ func fingerprint(b []byte) uint64 {
 // peak returns the first position in b with the largest pick, and the fingerprint at that position. b must have at least
 // anchorBytes bytes.
 func peak(b []byte) (h uint64, at int) {
+	var backing [maxSubBlock / pickGroup]uint32
+	return peakOfGroups(b, groupMaxima(backing[:], b))
+}
+
+// groupMaxima returns the largest pick of each whole group of positions in b, as far as buf has space.
+func groupMaxima(buf []uint32, b []byte) []uint32 {
+	buf = buf[:min(len(buf), (len(b)-anchorBytes+1)/pickGroup)]
+	lanes.PickMaxes(buf, b)
+	return buf
+}
+
+// peakOfGroups is peak, given the groupMaxima of content that starts with b.
+func peakOfGroups(b []byte, groups []uint32) (h uint64, at int) {
 	n := len(b) - anchorBytes + 1
-	best, group, i := uint32(0), 0, 0
-	for i+pickGroup <= n {
-		var backing [minSubBlock / pickGroup]uint32
-		groups := backing[:min(len(backing), (n-i)/pickGroup)]
-		lanes.PickMaxes(groups, b[i:])
-		for g, m := range groups {
-			if m > best {
-				best, group = m, i+g*pickGroup
-			}
-		}
-		i += len(groups) * pickGroup
+	groups = groups[:min(len(groups), n/pickGroup)]
+	var top uint64 // a pick and the complement of its group, so that the first of equal picks wins without a branch
+	for g, m := range groups {
+		top = max(top, uint64(m)<<32|uint64(^uint32(g)))
+	}
+	best, group := uint32(top>>32), 0
+	if best > 0 {
+		group = int(^uint32(top)) * pickGroup
 	}
 	at = -1
-	for ; i < n; i++ {
+	for i := len(groups) * pickGroup; i < n; i++ {
 		if m := lanes.Pick(b, i); m > best {
 			best, at = m, i
 		}
@@ -85,7 +95,7 @@ type anchors struct {
 	sink      uint32
 }
 
-// anchorStep is the number of bytes searched at a time. After that many bytes without a match, only samples are searched,
+// anchorStep is the most bytes searched at a time. After that many bytes without a match, only samples are searched,
 // with growing gaps of at most skipMax, or skipRaw in incompressible data. A copy that is longer than the gap plus three
 // sub-blocks is still found, including its beginning.
 const (
@@ -94,6 +104,10 @@ const (
 	skipRaw     = 16 << 10
 	skipDivisor = 8 // the gap is 1/skipDivisor of the bytes searched without a match
 )
+
+// anchorSpan limits the range of which an anchor must be the peak. The peak of a larger sub-block is also the peak of the ranges
+// within it, so a part of a sub-block is found too, such as a page that a journal has split.
+const anchorSpan = 1024
 
 // start begins a chunk at offset at. unmatched is the number of preceding bytes that were searched without a match.
 func (x *anchors) start(at, unmatched int) {
@@ -111,7 +125,7 @@ func (x *anchors) skip(at int) {
 func (x *anchors) dropBefore(at int) { x.done, x.upto = max(x.done, at), max(x.upto, at) }
 
 // next returns the first unvisited anchor. If none is buffered, it searches content[:b] until the search has passed p. If
-// there is still none, it returns an anchor at math.MaxInt.
+// there is still none, it returns only the position after p at which the search continues, or math.MaxInt.
 func (x *anchors) next(content []byte, p, b int, known *index) anchor {
 	sub := known.sub
 	for {
@@ -121,17 +135,22 @@ func (x *anchors) next(content []byte, p, b int, known *index) anchor {
 			}
 		}
 		lo := x.upto
-		hi := min(b, lo+anchorStep)
-		if x.unmatched >= anchorStep && !x.all {
-			hi = min(b, lo+2*sub)
+		span := min(sub, anchorSpan)
+		hi := min(b, lo+min(anchorStep, 2*span+x.unmatched)) // a match often makes the rest unnecessary
+		sampling := x.unmatched >= anchorStep && !x.all
+		if sampling {
+			span, hi = sub, min(b, lo+2*sub)
 		}
-		if lo > p || hi-lo < anchorBytes {
+		if hi-lo < anchorBytes {
 			return anchor{at: math.MaxInt}
 		}
-		x.search(content[lo:hi], lo, sub)
+		if lo > p {
+			return anchor{at: lo}
+		}
+		x.search(content[lo:hi], lo, span)
 		x.sink = known.preload(x.list)
-		x.upto = hi - sub + 1
-		if x.unmatched >= anchorStep && !x.all {
+		x.upto = hi - span + 1
+		if sampling {
 			skip := skipMax
 			if x.raw {
 				skip = skipRaw

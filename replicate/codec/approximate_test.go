@@ -71,14 +71,14 @@ func decodesTo(t testing.TB, packs [][]byte, old, now []byte) (wire int) {
 func TestRebuiltProgram(t *testing.T) {
 	for name, off := range map[string]int{"in a new file": 2 << 20, "in place": 0} {
 		old, now, c := update(1, 5000, off)
-		encode := func(formatMax uint32, pace Pace) int {
+		encode := func(formatMax uint32, pressure Pressure) int {
 			e := NewEncoder(Options{})
 			e.WriteUpTo(formatMax)
-			e.SetPace(pace, 0)
+			e.SetEffort(Effort{Pressure: pressure})
 			_, packs := encodeAll(t, e, []VolumeChange{c})
 			return decodesTo(t, packs, old, now)
 		}
-		approximate, exact, hurried := encode(FrameType, PaceBalanced), encode(approximateFrameType-1, PaceBalanced), encode(FrameType, PaceCPUBound)
+		approximate, exact, hurried := encode(FrameType, 0), encode(approximateFrameType-1, 0), encode(FrameType, MaxPressure)
 		if approximate > exact/4 || hurried < exact {
 			t.Errorf("%s: %d bytes, %d for an older node, %d in a hurry", name, approximate, exact, hurried)
 		}

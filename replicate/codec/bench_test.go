@@ -126,7 +126,7 @@ func benchEncode(b *testing.B, opt Options, hurry bool, make func(*rand.Rand, []
 	}
 	e := NewEncoder(opt)
 	if hurry {
-		e.SetPace(PaceCPUBound, 0)
+		e.SetEffort(Effort{Pressure: MaxPressure})
 	}
 	ch := []VolumeChange{{Volume: volumeID(1), Size: benchBytes, Extents: xs, Old: memView(old), New: memView(new)}}
 	benchEpochs(b, e, ch, n)

@@ -27,9 +27,6 @@ const (
 	bulkSampleRead = 4       // locations that one sample may read
 )
 
-// AllowBulk lets the following epochs use bulk packs, if WriteUpTo permits them.
-func (e *Encoder) AllowBulk(on bool) { e.bulk = on }
-
 // bulkState is the bulk pack that a job is filling. It is part of the workspace.
 type bulkState struct {
 	on      bool            // the current stretch may use bulk packs
@@ -42,7 +39,7 @@ type bulkState struct {
 // startBulk decides whether the stretch s may use bulk packs.
 func (j *job) startBulk(s stretch) {
 	c, e := &j.changes[s.change], j.enc
-	j.bulk.on = (e.bulk || e.opt.AlwaysBulk) && e.frameType >= bulkFrameType && s.pass == passData && j.piece.bulk() && !c.Whole &&
+	j.bulk.on = (e.effort.Bulk || e.opt.AlwaysBulk) && e.frameType >= bulkFrameType && s.pass == passData && j.piece.bulk() && !c.Whole &&
 		j.sensitivityOf(c) != Thorough && e.opt.Recorder == nil && !e.opt.TryAll
 	if !j.bulk.on {
 		return
@@ -190,7 +187,7 @@ func (j *job) writeSlot(w *window, a int) (n int, compressed bool) {
 	at := len(k.open)
 	head := pack.BeginBulkFrame(k.open, k.volume, uint64(w.off+int64(a))/pack.SlotBytes, &leaves)
 	var typ uint8
-	k.open, typ = appendSlot(head, content, j.enc.pace == PaceLinkBound)
+	k.open, typ = appendSlot(head, content, j.enc.effort.linkBound())
 	pack.EndFrame(k.open, at, typ)
 	k.frames++
 	return len(k.open) - before, typ != pack.BulkRaw
@@ -231,6 +228,6 @@ const copyEpochMin = 48 << 20
 // to be the bottleneck. That is typical of the first epoch of a first sync. Approximate copies of the old zeroes would triple its
 // processor time, and save only a few percent.
 func (j *job) copiedIn(matches []match) bool {
-	return j.written >= copyEpochMin && j.sensitivity == Balanced && j.pace() != PaceLinkBound && j.traits[engine.RunFresh] == 1 &&
+	return j.written >= copyEpochMin && j.sensitivity == Balanced && !j.effort().linkBound() && j.traits[engine.RunFresh] == 1 &&
 		!slices.ContainsFunc(matches, fromOld)
 }

@@ -47,7 +47,7 @@ func TestWhatGoesIntoBulkPacks(t *testing.T) {
 		want   int
 	}{
 		{"all but the slot that lists the volumes", func(*Encoder, *VolumeChange) {}, slots - 1},
-		{"not allowed", func(e *Encoder, _ *VolumeChange) { e.AllowBulk(false) }, 0},
+		{"not allowed", func(e *Encoder, _ *VolumeChange) { e.SetEffort(Effort{}) }, 0},
 		{"older nodes", func(e *Encoder, _ *VolumeChange) { e.WriteUpTo(bulkFrameType - 1) }, 0},
 		{"thorough", func(_ *Encoder, c *VolumeChange) { c.Sensitivity = new(Thorough) }, 0},
 		{"small writes", func(_ *Encoder, c *VolumeChange) { c.Extents[0].Tag = classify.MakeTag(classify.SmallData, 0, false) }, 0},
@@ -59,7 +59,7 @@ func TestWhatGoesIntoBulkPacks(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			content := randomBytes(t, slots*pack.SlotBytes+512)
 			e, changes := NewEncoder(Options{}), largeWrite(nil, content, 0)
-			e.AllowBulk(true)
+			e.SetEffort(Effort{Bulk: true})
 			c.change(e, &changes[0])
 			sum, packs := encodeAll(t, e, changes)
 			if got := bulkSlots(t, packs); got != c.want {

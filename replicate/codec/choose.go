@@ -91,7 +91,7 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 	c := &j.changes[i]
 	w := &window{volume: j.frame.number(c.Volume), off: off, old: j.old[:n]}
 	j.allocate(w, n)
-	if err := j.look(c, w, pass == passMeta); err != nil {
+	if err := j.classifyWindow(i, w, pass == passMeta); err != nil {
 		return 0, err
 	}
 	j.leaveStream(w)
@@ -107,11 +107,18 @@ func (j *job) window(i, pass int, off int64, n int, more bool) (int, error) {
 		for to < len(w.blocks) && j.sameChunk(from, to) {
 			to++
 		}
-		done, err := j.blocksOf(i, pass, w, from, to, more && to == len(w.blocks))
-		if err != nil {
+		j.doneBytes = j.seen + int64(to)*blockSize
+		if w.blocks[from].class != classify.ZeroBlock {
+			if err := j.closeZeroes(i, pass); err != nil {
+				return 0, err
+			}
+		}
+		r := run{change: i, pass: pass, w: w, from: from, to: to, more: more && to == len(w.blocks)}
+		if err := j.encodeRun(&r); err != nil {
 			return 0, err
 		}
-		if from = done; done < to {
+		from = r.to
+		if r.to < to { // the rest is encoded with the next window
 			break
 		}
 	}
@@ -148,15 +155,16 @@ func (j *job) leaveStream(w *window) {
 	}
 }
 
-// look reads the old and the new content of w and compares them, block by block.
-func (j *job) look(c *VolumeChange, w *window, meta bool) error {
+// classifyWindow reads the old and the new content of w and compares them, block by block.
+func (j *job) classifyWindow(i int, w *window, meta bool) error {
+	c := &j.changes[i]
 	j.blocks = j.blocks[:0]
 	if old, ok := c.Old.(Partial); ok {
-		return j.lookPartial(c, old, w, meta)
+		return j.classifyPartial(c, old, w, meta)
 	}
 	for at := 0; at < len(w.new); at += lookBytes {
 		end := min(at+lookBytes, len(w.new))
-		if err := readView(c.Old, w.old[at:end], c.Volume, w.off+int64(at)); err != nil {
+		if err := readView(j.oldViews[i], w.old[at:end], c.Volume, w.off+int64(at)); err != nil {
 			return err
 		}
 		if err := readView(c.New, w.new[at:end], c.Volume, w.off+int64(at)); err != nil {
@@ -166,7 +174,7 @@ func (j *job) look(c *VolumeChange, w *window, meta bool) error {
 			if c.Whole {
 				j.blocks = append(j.blocks, wholeBlock(w.new[k:k+blockSize], meta))
 			} else {
-				j.blocks = append(j.blocks, look(w.old[k:k+blockSize], w.new[k:k+blockSize], meta))
+				j.blocks = append(j.blocks, classifyBlock(w.old[k:k+blockSize], w.new[k:k+blockSize], meta))
 			}
 		}
 	}
@@ -209,116 +217,91 @@ func (n *notice) add(off, end, blocks int64) {
 	n.blocks += blocks
 }
 
-// blocksOf encodes the blocks [from, to) of w, which have one class, and returns the first block that it did not encode.
-// That is usually to, or a later block if a deflate stream extends further. If more is set, it may return an earlier
-// block so that the remainder is encoded with the next window.
-func (j *job) blocksOf(i, pass int, w *window, from, to int, more bool) (int, error) {
-	first := &j.blocks[from]
-	j.doneBytes = j.seen + int64(to)*blockSize
-	switch {
-	case first.unchanged:
-		return to, nil
-	case first.zero():
-		return to, j.zero(i, pass, w.off+int64(from*blockSize), j.blocks[from:to])
+// endOf returns the offset in its window at which the last block of r ends, or the volume if that ends first.
+func (j *job) endOf(r *run) int {
+	return int(min(int64(r.to*blockSize), j.changes[r.change].Size-r.w.off))
+}
+
+// selectChangedBytes narrows r to the bytes from its first change to its last. Inodes of XFS stay whole.
+func (j *job) selectChangedBytes(r *run) {
+	r.a = r.from*blockSize + j.blocks[r.from].first
+	r.b = min((r.to-1)*blockSize+j.blocks[r.to-1].last, j.endOf(r))
+	if j.fs.hasInodes(r.change, r.w, r.from, r.to) {
+		r.a, r.b = widen(r.w, r.a, r.b, j.endOf(r))
 	}
-	if err := j.closeZeroes(i, pass); err != nil {
-		return 0, err
+}
+
+// findCopies runs the matcher on r, with a search of at most the level deepest.
+func (j *job) findCopies(r *run, deepest engine.Search) []match {
+	scattered := j.mayLimitReads(r.pass) && r.b-r.a <= pageChunkMax
+	if scattered && j.pageBudget.exhausted() {
+		deepest = min(deepest, engine.SearchNear)
 	}
-	if first.bulk {
-		j.writeBulk(i, w, from, to)
-		return to, nil
+	j.matcher.reads = 0
+	j.chooseSearch(r, deepest)
+	j.matcher.level = j.answer
+	j.matcher.readBudget.cost = 0
+	if r.pass == passData {
+		j.matcher.readBudget.cost = j.effort().scale(0, readCostMax)
 	}
-	if first.deduplicated {
-		j.deduplicate(i, pass, w, from, to)
-		return to, j.grown(int64((to - from) * blockSize))
-	}
-	a, b := j.bounds(i, w, from, to)
-	inodes := j.fs.hasInodes(i, w, from, to)
-	if inodes {
-		a, b = widen(w, a, b, int(min(int64(to*blockSize), j.changes[i].Size-w.off)))
-	}
-	scattered := j.mayLimitReads(pass) && b-a <= pageChunkMax
-	noReads := scattered && j.pageBudget.exhausted() || j.mayLimitReads(pass) && j.enc.pace == PaceCatchUp
-	level := j.chooseSearch(i, pass, w, from, to, a, b, more, noReads)
-	matches, whole := j.matcher.cover(w, a, b), false
+	matches := j.matcher.cover(r.w, r.a, r.b)
 	if scattered {
-		j.pageBudget.charge(to-from, j.matcher, matches)
+		j.pageBudget.charge(r.to-r.from, j.matcher, matches)
 	}
-	if pass == passData && level == engine.SearchInner {
-		u, end := j.unpacker, j.dataUpTo(to)
-		matches = u.unpack(w, a, b, end*blockSize, matches, j.matcher.stream)
-		switch {
-		case u.beyond > b: // a stream ends in blocks of another class
-			to = int(blockCeil(int64(u.beyond)) / blockSize)
-			for k := from; k < to; k++ {
-				j.blocks[k].class = classify.LargeData
-			}
-			return j.blocksOf(i, pass, w, from, to, more)
-		case u.cut < a || !more || end < len(j.blocks):
-		case u.cut > a:
-			matches, b, to = u.before(matches), u.cut, u.cut/blockSize
-			whole = true
-		case from > 0 || j.reach < windowBytes: // retry in a larger window that includes the following blocks
-			j.reach = windowBytes
-			return from, nil
-		}
+	return matches
+}
+
+// chooseSearch sets j.traits to the features of r, and j.answer to its search level. Training tries the levels above deepest too.
+func (j *job) chooseSearch(r *run, deepest engine.Search) {
+	opt := &j.enc.opt
+	training := opt.Recorder != nil || opt.TryAll
+	searchedAnyway := j.effort().search(engine.SearchPlain) >= engine.SearchIndex // no sample of the index is needed to decide
+	noReads := deepest < engine.SearchIndex && !training
+	j.traits = j.features(r.change, r.pass, r.w, r.from, r.to, r.a, r.b, noReads || (searchedAnyway && !training))
+	j.answer = min(deepest, j.effort().search(opt.Model.Search(j.sensitivity, &j.traits)))
+	if noReads && j.traits[engine.RunRepeated] == 0 { // a database often writes a page twice, first to its journal
+		j.answer = engine.SearchPlain
 	}
-	if inodes {
-		matches = j.fs.inodes(i, w, a, b, matches)
+	if !training {
+		return
 	}
-	if pass == passMeta {
-		matches = j.fs.extInodes(i, w, a, b, j.fs.logItems(i, w, a, b, matches))
+	out := j.try(r.w, r.a, r.b, r.pass == passData, r.more)
+	if opt.Recorder != nil {
+		opt.Recorder.RunSample(&j.traits, &out)
 	}
-	j.fs.noteLog(i, w, from, to)
-	j.hitRatesOf(j.changes[i].Volume)[pass].update(level, b-a, matches)
-	if pass == passData && j.looksDeep(&j.changes[i]) {
-		matches = j.slices(i, w, a, b, j.rows.cover(w, a, b, matches))
-		if j.approximates() && !j.copiedIn(matches) {
-			matches = j.approx.cover(w, a, b, matches)
-		}
+	if opt.TryAll {
+		j.answer = engine.Search(smallestAnswer(out[:]))
 	}
-	raw := j.dataChunk(i, pass, w, from, to, a, b, matches)
-	if j.reach = windowBytes; raw && !whole {
+}
+
+// transformInodes derives the XFS inodes in r from the XFS log. They occur in every class, because XFS allocates inodes among the data,
+// where the map may not know them yet.
+func (j *job) transformInodes(r *run, matches []match) []match {
+	if !j.fs.hasInodes(r.change, r.w, r.from, r.to) {
+		return matches
+	}
+	return j.fs.inodes(r.change, r.w, r.a, r.b, matches)
+}
+
+// approximate replaces the matches with approximate copies if r is part of a rebuilt program, and the effort allows it.
+func (j *job) approximate(r *run, matches []match) []match {
+	if !j.looksDeep(&j.changes[r.change]) || !j.approximates() || j.copiedIn(matches) {
+		return matches
+	}
+	return j.approx.cover(r.w, r.a, r.b, matches)
+}
+
+// writeRun adds r to the open frame as one chunk.
+func (j *job) writeRun(r *run, matches []match) error {
+	j.fs.noteLog(r.change, r.w, r.from, r.to)
+	j.hitRatesOf(j.changes[r.change].Volume)[r.pass].update(j.answer, r.b-r.a, matches)
+	raw := j.dataChunk(r.change, r.pass, r.w, r.from, r.to, r.a, r.b, matches)
+	j.matcher.anchors.raw = raw
+	j.reach = windowBytes
+	if raw && !r.cut {
 		j.reach = rawWindow
 	}
-	j.matcher.anchors.raw = raw
-	return to, j.grown(int64((to - from) * blockSize))
-}
-
-// chooseSearch selects the search level for the chunk [a, b) of w and configures the matcher with it. With noReads,
-// it selects a level that reads no further old content.
-func (j *job) chooseSearch(i, pass int, w *window, from, to, a, b int, more, noReads bool) engine.Search {
-	j.matcher.reads = 0
-	opt, x := &j.enc.opt, j.features(i, pass, w, from, to, a, b, noReads)
-	level := j.pace().search(opt.Model.Search(j.sensitivity, &x))
-	if noReads && x[engine.RunRepeated] > 0 { // a database often writes a page twice, first to its journal
-		level = min(level, engine.SearchNear)
-	} else if noReads {
-		level = engine.SearchPlain
-	}
-	if opt.Recorder != nil || opt.TryAll {
-		out := j.try(w, a, b, pass == passData, more)
-		if opt.Recorder != nil {
-			opt.Recorder.RunSample(&x, &out)
-		}
-		if opt.TryAll {
-			level = engine.Search(smallestAnswer(out[:]))
-		}
-	}
-	j.matcher.level, j.matcher.readBudget.on = level, j.pace() == rushed
-	j.traits, j.answer = x, level
-	return level
-}
-
-// bounds returns the byte range [a, b) in w of the chunk that consists of the blocks [from, to). A LargeData chunk covers
-// whole blocks.
-func (j *job) bounds(i int, w *window, from, to int) (a, b int) {
-	first, last := &j.blocks[from], &j.blocks[to-1]
-	a, b = from*blockSize, to*blockSize
-	if first.class != classify.LargeData {
-		a, b = a+first.first, b-blockSize+last.last
-	}
-	return a, min(b, int(j.changes[i].Size-w.off))
+	return j.grown(int64((r.to - r.from) * blockSize))
 }
 
 // dataUpTo returns the first block at or after k that is unchanged, zero or sent in a bulk pack.
@@ -353,7 +336,7 @@ func (j *job) dataChunk(i, pass int, w *window, from, to, a, b int, matches []ma
 	}
 	j.frame.stable = false
 	every := 1
-	if j.sensitivity == Fast || j.pace() == rushed {
+	if j.sensitivity == Fast || j.hurriesBulk() {
 		every = fastLearned
 	}
 	if raw = encoding == EncodedRaw && got[colRaw] > (b-a)/2; raw {

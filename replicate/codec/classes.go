@@ -11,7 +11,7 @@ func Classes(old, new []byte, off int64, m *classify.Map, emit func(off, n int64
 	for at := 0; at < len(new); at += blockSize {
 		end := min(at+blockSize, len(new))
 		kind, _ := m.RegionAt(off + int64(at))
-		blocks = append(blocks, look(old[at:end], new[at:end], kind.IsMetadata()))
+		blocks = append(blocks, classifyBlock(old[at:end], new[at:end], kind.IsMetadata()))
 	}
 	joinRuns(blocks)
 	for i := 0; i < len(blocks); {

@@ -63,14 +63,18 @@ func (c *cursor) before(addr int64) ([]byte, error) {
 
 // load fills the buffer from lo on. It leaves it empty if the byte at addr is unknown.
 func (c *cursor) load(lo, addr int64) error {
+	buf := c.buf[:]
+	if c.n == 0 && addr < lo+blockSize { // most candidates from the index are rejected after one block
+		buf = buf[:blockSize]
+	}
 	c.n = 0
 	if v, ok := c.view.(Partial); ok {
 		return c.loadKnown(v, lo, addr)
 	}
-	if err := c.view.ReadAt(c.buf[:], lo); err != nil {
+	if err := c.view.ReadAt(buf, lo); err != nil {
 		return err
 	}
-	c.lo, c.n = lo, int(min(cursorBytes, c.limit-lo))
+	c.lo, c.n = lo, int(min(int64(len(buf)), c.limit-lo))
 	return nil
 }
 

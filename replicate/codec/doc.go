@@ -24,7 +24,8 @@
 // An epoch is split into pieces (pieces.go). Each piece is encoded by a job, and a WorkerPool runs the jobs in parallel. The
 // collector (epoch.go) takes their packs and index updates in order. Only the collector and Accept modify the Encoder.
 //
-// look (granularity.go) classifies each changed block, and job.blocksOf (choose.go) chooses the encoding from that class.
+// classifyBlock (granularity.go) classifies each written block, and job.encodeRun (paths.go) selects the path for that class. The paths
+// share one matcher, and differ in the work that they ask of it. The Effort of the epoch (effort.go) limits that work.
 //
 // When there is time, three further searches improve on the matcher's result: one for database rows that have moved
 // (rows.go), one for gzip and zip files with known content (findstreams.go), and one for rebuilt programs (approximate.go).

@@ -31,13 +31,12 @@ type Encoder struct {
 	openStreams map[ident.VolumeID][]openStream
 	pending     stateUpdate // updates from the last encoded epoch, applied by Accept
 
-	frameType  uint8 // the frame type to write
-	bulk       bool  // see AllowBulk
-	slowLink   bool  // see SetSlowLink
-	pieceSize  int64
-	pace       Pace
-	burstBytes int64   // see SetPace
-	packaged   float64 // see Progress
+	frameType uint8 // the frame type to write
+	pieceSize int64
+	effort    Effort
+	paths     [numClasses]classify.Class // classPaths
+	uncached  bool                       // bypass the blockCache, so that a test can count the reads of a search
+	packaged  float64                    // see Progress
 
 	decisions decisions
 	spent     *account
@@ -47,7 +46,7 @@ type Encoder struct {
 // further part of the old content with each epoch.
 func NewEncoder(opt Options) *Encoder {
 	opt.setDefaults()
-	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, pieceSize: pieceSize,
+	return &Encoder{opt: opt, log: opt.Logger, frameType: FrameType, pieceSize: pieceSize, paths: classPaths,
 		inodeLogs: inodeLogs{of: make(map[ident.VolumeID]*inodeLog)}, hitRates: make(map[ident.VolumeID]*[numPass]hitRates), spent: newAccount()}
 }
 
@@ -143,7 +142,7 @@ func (e *Encoder) Record(r engine.Recorder) { e.opt.Recorder = r }
 // prepare sizes the index for the volumes and adds the next part of their old content to it.
 func (e *Encoder) prepare(ctx context.Context, changes []VolumeChange) error {
 	e.makeIndex(changes)
-	if e.bulk { // processor time is short, and most of the old content came with the same burst
+	if e.effort.Bulk { // processor time is short, and most of the old content came with the same burst
 		return nil
 	}
 	return e.Warm(ctx, changes, e.opt.WarmBytes)

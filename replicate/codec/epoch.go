@@ -28,7 +28,7 @@ type epoch struct {
 }
 
 func newEpoch(e *Encoder, changes []VolumeChange) (ep *epoch, err error) {
-	ep = &epoch{enc: e, changes: changes, byID: make(map[ident.VolumeID]int, len(changes)), written: e.burstBytes}
+	ep = &epoch{enc: e, changes: changes, byID: make(map[ident.VolumeID]int, len(changes)), written: e.effort.BurstBytes}
 	if ep.pieces, err = cut(changes, e.pieceSize); err != nil {
 		return nil, err
 	}

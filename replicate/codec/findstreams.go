@@ -117,10 +117,10 @@ func (t *tracer) turn(bytes int64) {
 	}
 }
 
-// looksDeep reports whether there is time for the searches beyond the model's answer: those for slices and moved rows.
+// looksDeep reports whether there is time for the searches beyond the model's answer: those for slices, programs and moved rows.
 func (ep *epoch) looksDeep(c *VolumeChange) bool {
 	s := ep.sensitivityOf(c)
-	return c.Old != nil && (s == Thorough || s == Balanced && !ep.enc.pace.cpuBound())
+	return c.Old != nil && (s == Thorough || (s == Balanced && ep.enc.effort.Pressure < dropDeepSearches))
 }
 
 // source implements sources.

@@ -102,7 +102,7 @@ func (t *tracer) evaluate(e *openStream, n int64, known bool) bool {
 	}
 	e.credit = min(max(e.credit, 0)+n, creditMax)
 	t.unmatched, t.looks, t.even = t.unmatched+n/2, t.looks+n/8, t.even-n
-	return t.even >= 0 || t.enc.pace == PaceLinkBound || t.sensitivityOf(t.change) == Thorough
+	return t.even >= 0 || t.enc.effort.linkBound() || t.sensitivityOf(t.change) == Thorough
 }
 
 // mark returns a copy of the reader's current state. Each copy is charged to the content budget, which bounds their total

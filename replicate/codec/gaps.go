@@ -47,7 +47,7 @@ func (m *matcher) matchAcrossGaps(w *window, a, p, b int) int {
 	for _, x := range t.anchors.list[:min(len(t.anchors.list), gapLookupsMax)] {
 		if best := m.lookupNext(in, w, x, a, b); best.at+best.n > p {
 			t.threshold = gapThresholdMin
-			return m.accept(best)
+			return m.acceptFound(w, best, a)
 		}
 	}
 	return p

@@ -42,8 +42,8 @@ func (b *block) dense() bool {
 	return span-b.changed <= span/mediumDensity
 }
 
-// look compares the old and the new content of one block.
-func look(old, new []byte, meta bool) block {
+// classifyBlock compares the old and the new content of one block.
+func classifyBlock(old, new []byte, meta bool) block {
 	b := block{before: leaf.Of(old), after: leaf.Of(new)}
 	if b.before == b.after && bytes.Equal(old, new) {
 		b.unchanged = true

@@ -38,6 +38,7 @@ type workspace struct {
 	open     []byte // the pack that is being filled; empty: none
 	bulk     bulkState
 	results  results
+	cache    blockCache
 	matcher  *matcher
 	unpacker *unpacker
 	slicer   slicer
@@ -62,6 +63,7 @@ type job struct {
 	*epoch
 	*workspace // set only while the job runs
 	piece      piece
+	oldViews   []View // the old content of each change, read through the workspace's cache
 
 	packs   []pack.Pack
 	summary Summary // for this piece only; its states are deltas to add to the state hashes
@@ -114,6 +116,14 @@ func (j *job) begin() {
 	j.bulk.open, j.bulk.frames = nil, 0
 	j.bulk.repeats.reset()
 	j.results.reset()
+	j.cache.reset()
+	for i := range j.changes {
+		old := j.changes[i].Old
+		if !e.uncached {
+			old = j.cache.view(i, old)
+		}
+		j.oldViews = append(j.oldViews, old)
+	}
 	j.matcher.start(e.index, j)
 	j.unpacker.start(e.index, j)
 	if j.usesRecent() {
@@ -139,7 +149,7 @@ func (j *job) release() {
 	j.slicer = slicer{}
 	clear(j.verify.proven)
 	workspaces.put(j.workspace)
-	j.workspace = nil
+	j.workspace, j.oldViews = nil, nil
 	if j.endTurn != nil {
 		j.endTurn()
 	}
@@ -147,7 +157,7 @@ func (j *job) release() {
 
 func (j *job) oldView(v ident.VolumeID) View {
 	if i, ok := j.byID[v]; ok {
-		return j.changes[i].Old
+		return j.oldViews[i]
 	}
 	return nil
 }
@@ -168,7 +178,7 @@ func (j *job) source(v ident.VolumeID) (number int, old View, ok bool) {
 	if !ok || j.changes[i].Old == nil {
 		return 0, nil, false
 	}
-	return j.frame.number(v), j.changes[i].Old, true
+	return j.frame.number(v), j.oldViews[i], true
 }
 
 // turnMax is the number of bytes after which a job yields the CPU. It is needed because a piece with discards can be

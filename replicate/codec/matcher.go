@@ -50,6 +50,7 @@ type matcher struct {
 	trial   *cursor // cursor for the candidate being tried
 	spare   *cursor // cursor for the best candidate so far
 	out     []match
+	parts   []match // buffer of earlierParts
 	anchors anchors
 	fine    anchors // for recent
 	gaps    gapCounter
@@ -128,11 +129,12 @@ func (m *matcher) search(w *window, a, b int) {
 				best := m.lookupNext(in, w, x, a, b)
 				list.take()
 				if best.n > 0 {
-					p, solid = m.accept(best), best.at+best.n
+					p, solid = m.acceptFound(w, best, a), best.at+best.n
 					m.skipAnchors(solid)
 				}
 				if n := m.readBudget.charge(m.tried, best.n); n > 0 {
 					m.anchors.dropBefore(p + n)
+					m.fine.dropBefore(p + n)
 				}
 				continue
 			}

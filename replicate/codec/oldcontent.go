@@ -75,9 +75,10 @@ func (d *decoder) copyOld(v int, p []byte, off int64) error {
 		return nil
 	}
 	var err error
-	if _, partial := view.(Partial); partial { // the rest of a cache page is seldom known
+	switch view.(type) {
+	case Partial, *cachedView: // the rest of a cache page is seldom known, or the view has its own cache
 		err = view.ReadAt(p, off)
-	} else {
+	default:
 		err = d.near.read(view, d.table[v], p, off)
 	}
 	if err != nil {

@@ -30,7 +30,7 @@ type Options struct {
 	// TryAll ignores the model and picks the answer with the fewest bytes, regardless of CPU time. It is the baseline for
 	// evaluating a model.
 	TryAll bool
-	// AlwaysBulk acts as if AllowBulk were on for every epoch. Tests use it to get bulk packs without a burst.
+	// AlwaysBulk acts as if Effort.Bulk were set for every epoch. Tests use it to get bulk packs without a burst.
 	AlwaysBulk bool
 	// IndexBytes limits the memory of the index, which grows with the indexed content. If it is 0, the limit is 32 MiB
 	// plus a thousandth of the volumes' size, but at most an eighth of the memory that the process may use. A negative

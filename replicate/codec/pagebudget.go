@@ -35,5 +35,5 @@ func (p *pageBudget) charge(blocks int, m *matcher, matches []match) {
 // link matter more, or while the model is trained.
 func (j *job) mayLimitReads(pass int) bool {
 	opt := &j.enc.opt
-	return pass == passData && j.sensitivity != Thorough && j.enc.pace != PaceLinkBound && opt.Recorder == nil && !opt.TryAll
+	return pass == passData && j.sensitivity != Thorough && !j.enc.effort.linkBound() && opt.Recorder == nil && !opt.TryAll
 }

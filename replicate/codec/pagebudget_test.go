@@ -21,7 +21,7 @@ func fillRows(p []byte, rnd *rand.Rand) {
 
 // encodeScattered lets change rewrite every fourth block of a table, encodes that and checks the result. It returns the reads
 // of old content and the bytes on the link for each changed block.
-func encodeScattered(t *testing.T, pace Pace, change func(block, old []byte, rnd *rand.Rand)) (reads, wire int) {
+func encodeScattered(t *testing.T, pressure Pressure, change func(block, old []byte, rnd *rand.Rand)) (reads, wire int) {
 	t.Helper()
 	const blocks = 512
 	rnd, v := rand.New(rand.NewPCG(1, 2)), volumeID(1)
@@ -39,7 +39,8 @@ func encodeScattered(t *testing.T, pace Pace, change func(block, old []byte, rnd
 		t.Fatal(err)
 	}
 	counter.Store(0)
-	e.SetPace(pace, 0)
+	e.uncached = true
+	e.SetEffort(Effort{Pressure: pressure})
 	_, packs := encodeAll(t, e, []VolumeChange{c})
 	if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: c.Size}); !bytes.Equal(got[v], now) {
 		t.Fatalf("the result differs at %d", matchForward(got[v], now))
@@ -52,8 +53,8 @@ func encodeScattered(t *testing.T, pace Pace, change func(block, old []byte, rnd
 
 func TestScatteredRowsAreNotSearchedInFull(t *testing.T) {
 	newRows := func(block, _ []byte, rnd *rand.Rand) { fillRows(block, rnd) }
-	reads, wire := encodeScattered(t, PaceBalanced, newRows)
-	allReads, leastWire := encodeScattered(t, PaceLinkBound, newRows)
+	reads, wire := encodeScattered(t, 0, newRows)
+	allReads, leastWire := encodeScattered(t, BusyLink, newRows)
 	t.Logf("for each block: %d reads and %d bytes; on a slow link %d reads and %d bytes", reads, wire, allReads, leastWire)
 	if reads > 12 || allReads < 3*reads || wire > leastWire*11/10 {
 		t.Error("want at most 12 reads, a third of those on a slow link, for at most 10 % more bytes")
@@ -61,24 +62,12 @@ func TestScatteredRowsAreNotSearchedInFull(t *testing.T) {
 }
 
 func TestScatteredMovedRowsAreFound(t *testing.T) {
-	for _, pace := range []Pace{PaceBalanced, PaceCPUBound} {
-		_, wire := encodeScattered(t, pace, func(block, old []byte, rnd *rand.Rand) {
+	for _, pressure := range []Pressure{0, MaxPressure} {
+		_, wire := encodeScattered(t, pressure, func(block, old []byte, rnd *rand.Rand) {
 			copy(block, old[rnd.IntN(len(old)-blockSize):])
 		})
 		if wire > 100 {
-			t.Errorf("pace %d: a block of moved rows takes %d bytes on the link, want at most 100", pace, wire)
-		}
-	}
-}
-
-// Long matches earn reads from the page budget, so the pages in a database's journal would never exhaust it.
-func TestCatchUpReadsOnlyTheChangedBlocks(t *testing.T) {
-	for name, change := range map[string]func(block, old []byte, rnd *rand.Rand){
-		"new rows":   func(block, _ []byte, rnd *rand.Rand) { fillRows(block, rnd) },
-		"moved rows": func(block, old []byte, rnd *rand.Rand) { copy(block, old[rnd.IntN(len(old)-blockSize):]) },
-	} {
-		if reads, wire := encodeScattered(t, PaceCatchUp, change); reads > 1 || wire > blockSize/3 {
-			t.Errorf("%s: %d reads and %d bytes for each block, want 1 read and at most a third of its size", name, reads, wire)
+			t.Errorf("pressure %v: a block of moved rows takes %d bytes on the link, want at most 100", pressure, wire)
 		}
 	}
 }

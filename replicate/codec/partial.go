@@ -49,8 +49,8 @@ func readKnown(v Partial, p []byte, off int64, leaves []leaf.Leaf) error {
 	return nil
 }
 
-// lookPartial is look for a Partial. It takes an unknown old byte for the complement of the new one, so that it never matches.
-func (j *job) lookPartial(c *VolumeChange, v Partial, w *window, meta bool) error {
+// classifyPartial is classifyWindow for a Partial. It takes an unknown old byte for the complement of the new one, so that it never matches.
+func (j *job) classifyPartial(c *VolumeChange, v Partial, w *window, meta bool) error {
 	before := make([]leaf.Leaf, len(w.new)/blockSize)
 	if err := cmp.Or(readView(c.New, w.new, c.Volume, w.off), v.Leaves(before, w.off/blockSize)); err != nil {
 		return err
@@ -70,10 +70,10 @@ func (j *job) lookPartial(c *VolumeChange, v Partial, w *window, meta bool) erro
 				return err
 			}
 		}
-		b := look(old, new, meta)
+		b := classifyBlock(old, new, meta)
 		if b.unchanged && b.after != l { // a false match of a signature
 			complement(old, new)
-			b = look(old, new, meta)
+			b = classifyBlock(old, new, meta)
 		}
 		b.before = l
 		j.blocks = append(j.blocks, b)

@@ -117,19 +117,19 @@ func TestEightSideBySide(t *testing.T) {
 	})
 }
 
-// TestEffortOfABurst checks the order of pack sizes for each pace. The class of the writes matters only when CPU-bound.
+// TestEffortOfABurst checks the order of pack sizes for each pressure. The class of the writes matters only when CPU-bound.
 func TestEffortOfABurst(t *testing.T) {
 	changes := newContent(256<<10, false)
 	text(rand.New(rand.NewPCG(9, 9)), changes[0].New.(memView))
-	size := func(p Pace, c classify.Class) uint32 {
+	size := func(p Pressure, c classify.Class) uint32 {
 		e := NewEncoder(Options{})
-		e.SetPace(p, 1<<30)
+		e.SetEffort(Effort{Pressure: p, BurstBytes: 1 << 30})
 		changes[0].Extents[0].Tag = classify.MakeTag(c, classify.Unknown, false)
 		sum, _ := encodeAll(t, e, changes)
 		return sum.Packs[0].Size
 	}
-	got := []uint32{size(PaceLinkBound, classify.LargeData), size(PaceBalanced, classify.LargeData), size(PaceCPUBound, classify.SmallData), size(PaceCPUBound, classify.LargeData)}
-	if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != 4 || size(PaceBalanced, classify.SmallData) != got[1] {
+	got := []uint32{size(BusyLink, classify.LargeData), size(0, classify.LargeData), size(MaxPressure, classify.SmallData), size(MaxPressure, classify.LargeData)}
+	if !slices.IsSorted(got) || len(slices.Compact(slices.Clone(got))) != 4 || size(0, classify.SmallData) != got[1] {
 		t.Errorf("bytes: %v", got)
 	}
 }

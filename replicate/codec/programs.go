@@ -67,5 +67,5 @@ func addressGaps(w *window, matches []match) (gaps, calls int) {
 // approximates reports whether the open chunk may use approximate copies. They cost about as much time as deflate streams, so
 // they follow the model's answer for those, unless the link is the bottleneck.
 func (j *job) approximates() bool {
-	return j.enc.frameType >= approximateFrameType && (j.answer == engine.SearchInner || j.pace() == PaceLinkBound)
+	return j.enc.frameType >= approximateFrameType && (j.answer == engine.SearchInner || j.effort().linkBound())
 }

@@ -45,23 +45,24 @@ func TestRushReadsWhatPays(t *testing.T) {
 		copy(now[known+i*(fresh/files)+777:][:file], old[i*2*file+123:])
 	}
 	var reads [2]int64
-	for i, class := range []classify.Class{classify.MediumData, classify.LargeData} {
+	for i, pressure := range []Pressure{limitSearches, MaxPressure} {
 		var counter atomic.Int64
 		changes := []VolumeChange{{Volume: v, Size: int64(len(now)), Old: countedReads{old, known, &counter}, New: memView(now),
-			Extents: []Extent{{Off: known, Len: fresh, Tag: classify.MakeTag(class, classify.Unknown, false)}}}}
+			Extents: []Extent{{Off: known, Len: fresh, Tag: classify.MakeTag(classify.LargeData, classify.Unknown, false)}}}}
 		e := NewEncoder(Options{Sensitivity: Balanced})
 		if err := e.Warm(t.Context(), changes, int64(len(old))); err != nil {
 			t.Fatal(err)
 		}
 		counter.Store(0)
-		e.SetPace(PaceCPUBound, 0)
+		e.uncached = true
+		e.SetEffort(Effort{Pressure: pressure})
 		_, packs := encodeAll(t, e, changes)
 		reads[i] = counter.Load()
 		if got := apply(t, packs, map[ident.VolumeID][]byte{v: old}, map[ident.VolumeID]int64{v: int64(len(now))}); !bytes.Equal(got[v], now) {
-			t.Fatalf("%v: differs at %d", class, matchForward(got[v], now))
+			t.Fatalf("%v: differs at %d", pressure, matchForward(got[v], now))
 		}
 		if n := literalBytesOf(t, packs); n > fresh-file*files {
-			t.Errorf("%v: %d bytes are literals, of %d that are in no copied file", class, n, fresh-file*files)
+			t.Errorf("%v: %d bytes are literals, of %d that are in no copied file", pressure, n, fresh-file*files)
 		}
 	}
 	if reads[1] > reads[0]/2 {
@@ -88,7 +89,7 @@ func TestOnlyTheSearchPays(t *testing.T) {
 	j := &job{epoch: ep}
 	j.begin()
 	defer j.release()
-	j.matcher.readBudget.on = true
+	j.matcher.readBudget.cost = readCostMax
 	if known := j.matcher.known(&window{new: old[100:]}, 0, windowBytes/2); known == 0 {
 		t.Fatal("nothing of a copy is known")
 	}

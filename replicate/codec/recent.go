@@ -45,7 +45,7 @@ func newRecentIndex(limit, volumeBytes int64) *recentIndex {
 // usesRecent reports whether the epoch searches and extends the recentIndex.
 func (ep *epoch) usesRecent() bool {
 	e := ep.enc
-	return e.index != nil && e.index.recent != nil && !e.pace.cpuBound() && !e.bulk && ep.written <= recentEpochMax
+	return e.index != nil && e.index.recent != nil && !e.effort.hurried() && !e.effort.Bulk && ep.written <= recentEpochMax
 }
 
 // indexChangedAreas adds the old content around the epoch's scattered changes to the recentIndex. The only errors are those of ctx.

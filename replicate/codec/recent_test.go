@@ -59,14 +59,13 @@ func TestSlowLinkCompressesHarder(t *testing.T) {
 	for len(text) < 1<<20 {
 		text = append(append(text, words[rng.IntN(1+rng.IntN(len(words)))]...), ' ')
 	}
-	sent := func(slow bool) int {
+	sent := func(pressure Pressure) int {
 		e := NewEncoder(Options{})
-		e.SetPace(PaceLinkBound, 1<<30)
-		e.SetSlowLink(slow)
+		e.SetEffort(Effort{Pressure: pressure, BurstBytes: 1 << 30})
 		_, packs := encodeAll(t, e, []VolumeChange{{Volume: volumeID(1), Size: 1 << 20, New: memView(text), Extents: []Extent{{Len: 1 << 20}}}})
 		return len(bytes.Join(packs, nil))
 	}
-	if fast, slow := sent(false), sent(true); slow > fast*99/100 {
+	if fast, slow := sent(BusyLink), sent(SlowLink); slow > fast*99/100 {
 		t.Errorf("%d bytes on a slow link, and %d otherwise", slow, fast)
 	}
 }

@@ -56,7 +56,7 @@ func TestLinesAreNoRows(t *testing.T) {
 	}
 	r := new(rowFinder)
 	r.start(func(int) View { return memView(days[0]) })
-	got := r.cover(&window{new: days[1]}, 0, len(days[1]), []match{{n: minNew, op: opNear}})
+	got := r.cover(&window{new: days[1]}, 0, len(days[1]), []match{{n: minNew, op: opNear}}, Effort{Steady: true})
 	if len(r.found) < 100 || len(got) != 1 {
 		t.Errorf("%d copies were found and %d taken", len(r.found), len(got)-1)
 	}

@@ -166,7 +166,11 @@ func TestGzipFile(t *testing.T) {
 			v.write(100, z)
 			v.commit(plain, len(z)+200)
 		},
-		"hurried": func(v *nightVolume) { v.enc.SetPace(PaceCPUBound, 0); v.write(100, z); v.commit(plain, len(z)+200) },
+		"hurried": func(v *nightVolume) {
+			v.enc.SetEffort(Effort{Pressure: MaxPressure})
+			v.write(100, z)
+			v.commit(plain, len(z)+200)
+		},
 		"other content beneath": func(v *nightVolume) {
 			v.write(100, z)
 			theirs := slices.Clone(v.old)

@@ -53,10 +53,7 @@ func (j *job) chooseCompression() (e [numColumns]engine.Squeeze) {
 				e[i] = engine.Squeeze(smallestAnswer(out[:]))
 			}
 		}
-		if j.enc.slowLink && j.sensitivity == Balanced && e[i] != engine.SqueezeNone {
-			e[i] = engine.SqueezeMost
-		}
-		e[i] = j.pace().squeeze(e[i], len(col))
+		e[i] = j.effort().squeeze(e[i], len(col), j.piece.bulk())
 		j.deflated += int64(len(col))
 	}
 	return e

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
 )
@@ -51,10 +52,24 @@ func (j *job) learn(v ident.VolumeID, off int64, content []byte, every int) {
 	if x == nil {
 		return
 	}
-	j.update.peaks = append(j.update.peaks, peaksOf(v, off, content, x.sub, every))
-	if every == 1 && j.usesRecent() {
-		j.update.recent = append(j.update.recent, peaksOf(v, off, content, minSubBlock, 1))
+	if every > 1 || !j.usesRecent() {
+		j.update.peaks = append(j.update.peaks, peaksOf(v, off, content, x.sub, every))
+		return
 	}
+	coarse := peaks{v, off, int64(x.sub), make([]uint64, 0, len(content)/x.sub)}
+	fine := peaks{v, off, minSubBlock, make([]uint64, 0, len(content)/minSubBlock)}
+	var backing [maxSubBlock / pickGroup]uint32
+	for sub := range slices.Chunk(content, x.sub) { // both indexes use the same picks
+		groups := groupMaxima(backing[:], sub)
+		h, _ := peakOfGroups(sub, groups)
+		coarse.of = append(coarse.of, h)
+		for at := 0; at < len(sub); at += minSubBlock {
+			h, _ = peakOfGroups(sub[at:at+minSubBlock], groups[at/pickGroup:])
+			fine.of = append(fine.of, h)
+		}
+	}
+	j.update.peaks = append(j.update.peaks, coarse)
+	j.update.recent = append(j.update.recent, fine)
 }
 
 // peaksOf fingerprints one in every sub-blocks of content, which lies at off.

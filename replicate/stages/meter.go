@@ -141,8 +141,8 @@ func (m *Meter) AddCPUTime(cpu time.Duration) {
 	m.mu.open.CPU += cpu
 }
 
-// End finishes the current epoch after its commit, switches to Idle, and returns the epoch's stage times.
-func (m *Meter) End(hostBytes, packBytes int64) Times {
+// End finishes the current epoch after its commit, switches to Idle, and returns its measurements.
+func (m *Meter) End(hostBytes, packBytes int64) Epoch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	took := m.endLocked(hostBytes, packBytes)
@@ -151,14 +151,14 @@ func (m *Meter) End(hostBytes, packBytes int64) Times {
 }
 
 // EndEarlier is like End when the next epoch has already begun. It keeps that epoch's stage and progress, and returns the
-// stage times since the previous commit.
-func (m *Meter) EndEarlier(hostBytes, packBytes int64) Times {
+// measurements since the previous commit.
+func (m *Meter) EndEarlier(hostBytes, packBytes int64) Epoch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.endLocked(hostBytes, packBytes)
 }
 
-func (m *Meter) endLocked(hostBytes, packBytes int64) Times {
+func (m *Meter) endLocked(hostBytes, packBytes int64) Epoch {
 	m.passLocked(m.stageLocked())
 	e := m.mu.open
 	e.Times.divide(m.mu.answered)
@@ -172,7 +172,7 @@ func (m *Meter) endLocked(hostBytes, packBytes int64) Times {
 		m.mu.recent = append(m.mu.recent[:0], m.mu.recent[1:]...)
 	}
 	m.mu.recent = append(m.mu.recent, e)
-	return e.Times
+	return e
 }
 
 // Reading holds the measurements of a Meter at one moment.
@@ -223,12 +223,4 @@ func (m *Meter) Reading() Reading {
 		s.Recent.PackBytes += e.PackBytes
 	}
 	return s
-}
-
-// LimitedBy reports whether stage s is the bottleneck, meaning that it took at least three quarters of the last minute.
-// It returns false until half a minute has been measured.
-func (m *Meter) LimitedBy(s Stage) bool {
-	times := m.Reading().Recent.Times
-	all := times.Sum()
-	return all >= Window/2 && times[s] >= all/4*3
 }

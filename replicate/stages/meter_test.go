@@ -111,24 +111,3 @@ func BenchmarkEpoch(b *testing.B) {
 		m.End(1, 1)
 	}
 }
-
-// TestLimitedBy varies the share of each ten seconds that packaging takes.
-func TestLimitedBy(t *testing.T) {
-	for _, tc := range []struct {
-		epochs, packaging int
-		want              bool
-	}{{2, 10, false}, {6, 10, true}, {6, 8, true}, {6, 7, false}, {6, 1, false}} {
-		c := newClock()
-		m := NewMeter(c.now)
-		m.Enter(Idle)
-		for range tc.epochs {
-			c.pass(time.Duration(10-tc.packaging) * time.Second)
-			m.Enter(Packaging)
-			c.pass(time.Duration(tc.packaging) * time.Second)
-			m.End(1, 1)
-		}
-		if got := m.LimitedBy(Packaging); got != tc.want {
-			t.Errorf("%d times %d of 10 seconds: %t", tc.epochs, tc.packaging, got)
-		}
-	}
-}

@@ -1,0 +1,138 @@
+package codec
+
+import (
+	"github.com/weirstor/weir/classify"
+	"github.com/weirstor/weir/classify/engine"
+)
+
+// run is a range of adjacent blocks of one class.
+type run struct {
+	change   int // index of the volume's change
+	pass     int
+	w        *window
+	from, to int  // its blocks in w
+	a, b     int  // the bytes of w that are encoded, once a path has chosen them
+	more     bool // the next window continues where the run ends
+	cut      bool // the run ends before a deflate stream that needs a whole window
+}
+
+// encodeRun encodes r on the path of its class. A path may move r.to to the start or the end of a deflate stream.
+func (j *job) encodeRun(r *run) error {
+	switch j.pathOf(r) {
+	case classify.ZeroBlock:
+		return j.sendNotice(r)
+	case classify.MetadataOnly:
+		return j.sendMetadata(r)
+	case classify.SmallData:
+		return j.sendDelta(r)
+	case classify.MediumData:
+		return j.sendChangedRun(r)
+	default:
+		return j.sendBlocks(r)
+	}
+}
+
+// pathOf returns the class whose path r takes. Blocks that the provider already stores are referenced whole, whatever their class.
+func (j *job) pathOf(r *run) classify.Class {
+	first := &j.blocks[r.from]
+	if first.deduplicated {
+		return classify.LargeData
+	}
+	return j.enc.paths[first.class]
+}
+
+// classPaths gives each class its own path. BenchmarkClassPaths changes that, to measure what a path saves.
+var classPaths = [numClasses]classify.Class{
+	classify.ZeroBlock, classify.MetadataOnly, classify.SmallData, classify.MediumData, classify.LargeData,
+}
+
+// sendNotice sends no content: the blocks are unchanged, or have become zero.
+func (j *job) sendNotice(r *run) error {
+	if j.blocks[r.from].unchanged {
+		return nil // tally adds them to the volume's notice
+	}
+	return j.zero(r.change, r.pass, r.w.off+int64(r.from*blockSize), j.blocks[r.from:r.to])
+}
+
+// sendMetadata sends the changed fields. Inodes and log items are derived from their other forms on the volume.
+func (j *job) sendMetadata(r *run) error {
+	j.selectChangedBytes(r)
+	matches := j.findCopies(r, engine.SearchInner)
+	matches = j.transformInodes(r, matches)
+	matches = j.fs.logItems(r.change, r.w, r.a, r.b, matches)
+	matches = j.fs.extInodes(r.change, r.w, r.a, r.b, matches)
+	return j.writeRun(r, matches)
+}
+
+// deltaEdit is the number of changed bytes in a block up to which a copy from elsewhere saves too little to look for it.
+const deltaEdit = 32
+
+// sendDelta sends the difference from the old content at the same address. Only longer edits are looked up in the index.
+func (j *job) sendDelta(r *run) error {
+	j.selectChangedBytes(r)
+	deepest := engine.SearchNear
+	for _, b := range j.blocks[r.from:r.to] {
+		if b.changed > deltaEdit {
+			deepest = engine.SearchInner
+		}
+	}
+	matches := j.transformInodes(r, j.findCopies(r, deepest))
+	return j.writeRun(r, j.approximate(r, matches))
+}
+
+// sendChangedRun sends the bytes from the first change to the last as new content.
+func (j *job) sendChangedRun(r *run) error {
+	j.selectChangedBytes(r)
+	return j.sendContent(r)
+}
+
+// sendBlocks sends whole blocks: in a bulk pack, as references to blocks that the provider stores, or as new content.
+func (j *job) sendBlocks(r *run) error {
+	switch first := &j.blocks[r.from]; {
+	case first.bulk:
+		j.writeBulk(r.change, r.w, r.from, r.to)
+		return nil
+	case first.deduplicated:
+		j.deduplicate(r.change, r.pass, r.w, r.from, r.to)
+		return j.grown(int64((r.to - r.from) * blockSize))
+	}
+	r.a, r.b = r.from*blockSize, j.endOf(r)
+	return j.sendContent(r)
+}
+
+// sendContent sends new content, with every search for copies that the effort allows.
+func (j *job) sendContent(r *run) error {
+	matches := j.findCopies(r, engine.SearchInner)
+	if j.answer == engine.SearchInner {
+		u, end := j.unpacker, j.dataUpTo(r.to)
+		matches = u.unpack(r.w, r.a, r.b, end*blockSize, matches, j.matcher.stream)
+		switch {
+		case u.beyond > r.b: // a stream ends in blocks of another class
+			return j.sendBlocksUpTo(r, u.beyond)
+		case u.cut < r.a || !r.more || end < len(j.blocks): // no stream continues in the next window
+		case u.cut > r.a:
+			matches = u.before(matches)
+			r.b, r.to = u.cut, u.cut/blockSize
+			r.cut = true
+		case r.from > 0 || j.reach < windowBytes: // retry in a larger window that includes the following blocks
+			j.reach = windowBytes
+			r.to = r.from
+			return nil
+		}
+	}
+	matches = j.transformInodes(r, matches)
+	if j.findsRows(&j.changes[r.change]) {
+		matches = j.rows.cover(r.w, r.a, r.b, matches, j.effort())
+	}
+	matches = j.slices(r.change, r.w, r.a, r.b, matches)
+	return j.writeRun(r, j.approximate(r, matches))
+}
+
+// sendBlocksUpTo extends r to the offset end of its window, and sends all of it as LargeData.
+func (j *job) sendBlocksUpTo(r *run, end int) error {
+	r.to = int(blockCeil(int64(end)) / blockSize)
+	for k := r.from; k < r.to; k++ {
+		j.blocks[k].class = classify.LargeData
+	}
+	return j.sendBlocks(r)
+}
