@@ -1,7 +1,6 @@
 package hostconfig
 
 import (
-	"fmt"
 	"net/url"
 	"strings"
 
@@ -36,7 +35,11 @@ func AttachVolume(export string, v api.Volume, access api.Access) Instructions {
 // targetSuffix is the text that the gateway appends to the volume's iSCSI target name for that point.
 func AttachPoint(export, targetSuffix string, v api.Volume, access api.Access) Instructions {
 	a := attachment{export: export, isPoint: true, blockSize: v.BlockSize}
-	return a.instructions(withExport(v.Attach.NBD, export), strings.TrimSuffix(v.Attach.ISCSI, "/0")+targetSuffix+"/0", access)
+	iscsi := v.Attach.ISCSI
+	if iscsi != "" {
+		iscsi = strings.TrimSuffix(iscsi, "/0") + targetSuffix + "/0"
+	}
+	return a.instructions(withExport(v.Attach.NBD, export), iscsi, access)
 }
 
 func (a *attachment) instructions(nbd, iscsi string, access api.Access) Instructions {
@@ -46,12 +49,19 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) Instruct
 	if access.Mutual != nil {
 		a.gateway = access.Mutual.Name
 	}
+	a.initiators = access.Initiators
 	in := Instructions{Volume: a.export, NBD: nbd, ISCSI: iscsi}
-	if nbd != "" {
+	overNBD := nbd != "" && access.Admits("nbd")
+	if overNBD {
 		in.Steps = append(in.Steps, a.nbdRecipes(nbd)...)
 	}
-	if iscsi != "" {
-		in.Steps = append(in.Steps, a.iscsiRecipes(iscsi)...)
+	if iscsi != "" && access.Admits("iscsi") {
+		in.Steps = append(in.Steps, a.iscsiRecipes(iscsi, !overNBD)...)
+	}
+	if len(in.Steps) == 0 {
+		volume, _, _ := strings.Cut(a.export, "@")
+		in.Steps = []Recipe{{"No host can attach it: the gateway serves no protocol that the access rules allow. To see the rules, run:",
+			[]string{"weir volume access show " + shell.Word(volume)}}}
 	}
 	return in
 }
@@ -73,6 +83,8 @@ type attachment struct {
 	blockSize int
 	user      string // the initiator's CHAP name; empty if CHAP is off
 	gateway   string // the gateway's CHAP name; empty if CHAP is not mutual
+
+	initiators []api.AccessEntry // the iSCSI names that may attach; empty if any may
 }
 
 func (a *attachment) disk() machinedef.Disk {
@@ -114,9 +126,13 @@ func (a *attachment) qemu(uri string, tls bool) Recipe {
 		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
 		object, creds = tlsObject+" ", tlsOption
 	}
-	r.Lines = []string{object + "-blockdev " + shell.Word("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds+",discard=unmap,auto-read-only=on") +
-		" -device virtio-blk-pci,drive=weir0" + sectorOptions(a.disk())}
+	r.Lines = []string{object + a.blockdev("driver=nbd,node-name=weir0,"+nbdOptions(uri)+creds)}
 	return r
+}
+
+// blockdev returns QEMU's options for a disk on the node weir0, which the given options define.
+func (a *attachment) blockdev(options string) string {
+	return "-blockdev " + shell.Word(options+",discard=unmap,auto-read-only=on") + " -device virtio-blk-pci,drive=weir0" + sectorOptions(a.disk())
 }
 
 // libvirt returns the disk element for a libvirt domain.
@@ -127,8 +143,12 @@ func (a *attachment) libvirt(uri string, tls bool) Recipe {
 	if tls {
 		on += "; the certificates are in /etc/pki/libvirt-nbd, or where nbd_tls_x509_cert_dir of qemu.conf says"
 	}
-	d.Driver.Discard = "unmap"
 	enableReconnect(d.Source)
+	return a.diskRecipe(on, d)
+}
+
+func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) Recipe {
+	d.Driver.Discard = "unmap"
 	if a.isPoint {
 		d.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
@@ -137,100 +157,4 @@ func (a *attachment) libvirt(uri string, tls bool) Recipe {
 		return Recipe{On: on}
 	}
 	return Recipe{on, strings.Split(text, "\n")}
-}
-
-// iscsiRecipes returns the recipes for attaching over iSCSI.
-func (a *attachment) iscsiRecipes(uri string) []Recipe {
-	u, err := url.Parse(uri)
-	if err != nil {
-		return nil
-	}
-	iqn, _, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
-	return []Recipe{a.openISCSI(iqn, u), a.windows(iqn, u), a.esxi(iqn, u)}
-}
-
-// secretsNote names the files from which the recipes read the CHAP secrets.
-func (a *attachment) secretsNote() string {
-	switch {
-	case a.user == "":
-		return ""
-	case a.gateway == "":
-		return "; the secret is in the file " + a.user + ".secret"
-	}
-	return "; the secrets are in the files " + a.user + ".secret and " + a.gateway + ".secret"
-}
-
-func (a *attachment) openISCSI(iqn string, u *url.URL) Recipe {
-	node := "iscsiadm -m node -T " + shell.Word(iqn) + " -p " + shell.Word(u.Host)
-	// Without -o new, discovery resets what was set for the gateway's other volumes: their secrets, and the login at boot.
-	r := Recipe{On: "Linux over iSCSI (open-iscsi), as root" + a.secretsNote(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host) + " -o new"}}
-	if a.isPoint { // discovery does not list points
-		r.Lines[0] = node + ",1 -o new"
-	}
-	set := func(key, value string) {
-		r.Lines = append(r.Lines, node+" -o update -n node."+key+" -v "+value)
-	}
-	if a.user != "" {
-		set("session.auth.authmethod", "CHAP")
-		set("session.auth.username", shell.Word(a.user))
-		set("session.auth.password", secretFromFile(a.user))
-	}
-	if a.user != "" && a.gateway != "" {
-		set("session.auth.username_in", shell.Word(a.gateway))
-		set("session.auth.password_in", secretFromFile(a.gateway))
-	}
-	r.Lines = append(r.Lines, node+" --login")
-	set("startup", "automatic")
-	return r
-}
-
-// secretFromFile returns a shell word that expands to the user's secret.
-func secretFromFile(user string) string {
-	if strings.HasPrefix(user, "-") { // cat would take it for an option
-		user = "./" + user
-	}
-	return `"$(cat ` + shell.Word(user+".secret") + `)"`
-}
-
-func (a *attachment) windows(iqn string, u *url.URL) Recipe {
-	r := Recipe{On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote(), Lines: []string{
-		"Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI",
-		fmt.Sprintf("New-IscsiTargetPortal -TargetPortalAddress %s -TargetPortalPortNumber %s", shell.PowerShell(u.Hostname()), u.Port())}}
-	connect := "Connect-IscsiTarget -NodeAddress " + shell.PowerShell(iqn) + " -IsPersistent $true"
-	if a.user != "" {
-		kind := "ONEWAYCHAP"
-		if a.gateway != "" {
-			kind = "MUTUALCHAP"
-			r.Lines = append(r.Lines, "Set-IscsiChapSecret -ChapSecret "+secretInPowerShell(a.gateway))
-		}
-		connect += " -AuthenticationType " + kind + " -ChapUsername " + shell.PowerShell(a.user) + " -ChapSecret " + secretInPowerShell(a.user)
-	}
-	r.Lines = append(r.Lines, connect)
-	return r
-}
-
-func (a *attachment) esxi(iqn string, u *url.URL) Recipe {
-	if a.blockSize > 512 {
-		return Recipe{"ESXi over iSCSI: ESXi does not support blocks of 4096 bytes; create a volume with --block-size 512", nil}
-	}
-	r := Recipe{On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote(), Lines: []string{
-		"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list",
-		"esxcli iscsi adapter discovery sendtarget add --adapter=ADAPTER --address=" + shell.Word(u.Host), "esxcli iscsi adapter discovery rediscover --adapter=ADAPTER"}}
-	chap := func(direction, user string) {
-		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+shell.Word(u.Host)+" --name="+shell.Word(iqn)+
-			" --direction="+direction+" --level=required --authname="+shell.Word(user)+" --secret="+secretFromFile(user))
-	}
-	if a.user != "" {
-		chap("uni", a.user)
-	}
-	if a.user != "" && a.gateway != "" {
-		chap("mutual", a.gateway)
-	}
-	r.Lines = append(r.Lines, "esxcli storage core adapter rescan --adapter=ADAPTER")
-	return r
-}
-
-// secretInPowerShell returns an expression for the user's secret. Without -LiteralPath, brackets in the name would be wildcards.
-func secretInPowerShell(user string) string {
-	return "(Get-Content -LiteralPath " + shell.PowerShell(user+".secret") + ")"
 }

@@ -1,0 +1,177 @@
+package hostconfig
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
+
+	"github.com/weirstor/weir/target/shell"
+)
+
+// iscsiRecipes returns the recipes for attaching over iSCSI. withQEMU adds those for QEMU and libvirt, which otherwise use NBD.
+func (a *attachment) iscsiRecipes(uri string, withQEMU bool) []Recipe {
+	u, err := url.Parse(uri)
+	if err != nil {
+		return nil
+	}
+	iqn, _, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
+	recipes := []Recipe{a.openISCSI(iqn, u), a.windows(iqn, u), a.esxi(iqn, u), multipath(iqn)}
+	if !withQEMU {
+		return recipes
+	}
+	recipes = append(recipes, a.qemuOverISCSI(iqn, u))
+	if a.user != "" {
+		recipes = append(recipes, a.libvirtSecret(iqn))
+	}
+	return append(recipes, a.libvirtOverISCSI(iqn, u))
+}
+
+// secretsNote names the files from which the recipes read the CHAP secrets.
+func (a *attachment) secretsNote() string {
+	switch {
+	case a.user == "":
+		return ""
+	case a.gateway == "":
+		return "; the secret is in the file " + a.user + ".secret"
+	}
+	return "; the secrets are in the files " + a.user + ".secret and " + a.gateway + ".secret"
+}
+
+func (a *attachment) openISCSI(iqn string, u *url.URL) Recipe {
+	node := "iscsiadm -m node -T " + shell.Word(iqn) + " -p " + shell.Word(u.Host)
+	// Without -o new, discovery resets what was set for the gateway's other volumes: their secrets, and the login at boot.
+	r := Recipe{On: "Linux over iSCSI (open-iscsi), as root" + a.secretsNote(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host) + " -o new"}}
+	if a.isPoint { // discovery does not list points
+		r.Lines[0] = node + ",1 -o new"
+	}
+	set := func(key, value string) {
+		r.Lines = append(r.Lines, node+" -o update -n node."+key+" -v "+value)
+	}
+	if a.user != "" {
+		set("session.auth.authmethod", "CHAP")
+		set("session.auth.username", shell.Word(a.user))
+		set("session.auth.password", secretFromFile(a.user))
+	}
+	if a.user != "" && a.gateway != "" {
+		set("session.auth.username_in", shell.Word(a.gateway))
+		set("session.auth.password_in", secretFromFile(a.gateway))
+	}
+	r.Lines = append(r.Lines, node+" --login")
+	set("startup", "automatic")
+	return r
+}
+
+// secretFromFile returns a shell word that expands to the user's secret.
+func secretFromFile(user string) string {
+	if strings.HasPrefix(user, "-") { // cat would take it for an option
+		user = "./" + user
+	}
+	return `"$(cat ` + shell.Word(user+".secret") + `)"`
+}
+
+func (a *attachment) windows(iqn string, u *url.URL) Recipe {
+	r := Recipe{On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote(), Lines: []string{
+		"Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI",
+		fmt.Sprintf("New-IscsiTargetPortal -TargetPortalAddress %s -TargetPortalPortNumber %s", shell.PowerShell(u.Hostname()), u.Port())}}
+	connect := "Connect-IscsiTarget -NodeAddress " + shell.PowerShell(iqn) + " -IsPersistent $true"
+	if a.user != "" {
+		kind := "ONEWAYCHAP"
+		if a.gateway != "" {
+			kind = "MUTUALCHAP"
+			r.Lines = append(r.Lines, "Set-IscsiChapSecret -ChapSecret "+secretInPowerShell(a.gateway))
+		}
+		connect += " -AuthenticationType " + kind + " -ChapUsername " + shell.PowerShell(a.user) + " -ChapSecret " + secretInPowerShell(a.user)
+	}
+	r.Lines = append(r.Lines, connect)
+	return r
+}
+
+func (a *attachment) esxi(iqn string, u *url.URL) Recipe {
+	if a.blockSize > 512 {
+		return Recipe{"ESXi over iSCSI: ESXi does not support blocks of 4096 bytes; create a volume with --block-size 512", nil}
+	}
+	r := Recipe{On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote(), Lines: []string{
+		"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list",
+		"esxcli iscsi adapter discovery sendtarget add --adapter=ADAPTER --address=" + shell.Word(u.Host), "esxcli iscsi adapter discovery rediscover --adapter=ADAPTER"}}
+	chap := func(direction, user string) {
+		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+shell.Word(u.Host)+" --name="+shell.Word(iqn)+
+			" --direction="+direction+" --level=required --authname="+shell.Word(user)+" --secret="+secretFromFile(user))
+	}
+	if a.user != "" {
+		chap("uni", a.user)
+	}
+	if a.user != "" && a.gateway != "" {
+		chap("mutual", a.gateway)
+	}
+	r.Lines = append(r.Lines, "esxcli storage core adapter rescan --adapter=ADAPTER")
+	return r
+}
+
+// secretInPowerShell returns an expression for the user's secret. Without -LiteralPath, brackets in the name would be wildcards.
+func secretInPowerShell(user string) string {
+	return "(Get-Content -LiteralPath " + shell.PowerShell(user+".secret") + ")"
+}
+
+// multipath names the disk by its device. The WWID that scsi_id prints is not the one that Debian's udev rules give to multipath.
+func multipath(iqn string) Recipe {
+	return Recipe{"Linux with dm-multipath, after the login; do not use the WWID that scsi_id prints", []string{
+		`multipath -a "$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`, "multipath"}}
+}
+
+// initiatorName returns the name under which QEMU must log in, or "" if any will do. note explains a placeholder.
+func (a *attachment) initiatorName() (name, note string) {
+	switch len(a.initiators) {
+	case 0:
+		return "", ""
+	case 1:
+		return a.initiators[0].Name, ""
+	}
+	return "INITIATOR", "; INITIATOR is this host's name in the access rules"
+}
+
+// secretAsFile returns a word for bash that names a file with the user's secret. QEMU and libvirt would take a line break for a part of it.
+func secretAsFile(user string) string { return `<(printf %s ` + secretFromFile(user) + `)` }
+
+func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) Recipe {
+	options := "driver=iscsi,node-name=weir0,transport=tcp,portal=" + escapeCommas(u.Host) + ",target=" + escapeCommas(iqn) + ",lun=0"
+	name, note := a.initiatorName()
+	if name != "" {
+		options += ",initiator-name=" + escapeCommas(name)
+	}
+	var object string
+	if a.user != "" {
+		object = "-object secret,id=weir-chap,file=" + secretAsFile(a.user) + " "
+		options += ",user=" + escapeCommas(a.user) + ",password-secret=weir-chap"
+	}
+	return Recipe{"QEMU over iSCSI, as options of its command line in bash" + note + a.secretsNote(), []string{object + a.blockdev(options)}}
+}
+
+// libvirtSecret stores the CHAP secret under the target's name, by which the disk element refers to it.
+func (a *attachment) libvirtSecret(iqn string) Recipe {
+	r := Recipe{On: "libvirt's CHAP secret, once on each host, in bash" + a.secretsNote()}
+	secret := libvirtxml.Secret{Private: "yes", Usage: &libvirtxml.SecretUsage{Type: "iscsi", Target: iqn}}
+	if text, err := secret.Marshal(); err == nil {
+		oneLine := strings.Join(strings.Fields(text), " ")
+		r.Lines = []string{
+			"uuid=$(virsh secret-define <(echo " + shell.Word(oneLine) + ") | grep -oE '[0-9a-f-]{36}')",
+			`virsh secret-set-value "$uuid" --plain --file ` + secretAsFile(a.user)}
+	}
+	return r
+}
+
+func (a *attachment) libvirtOverISCSI(iqn string, u *url.URL) Recipe {
+	source := &libvirtxml.DomainDiskSourceNetwork{Protocol: "iscsi", Name: iqn + "/0",
+		Hosts: []libvirtxml.DomainDiskSourceHost{{Name: u.Hostname(), Port: u.Port()}}}
+	name, note := a.initiatorName()
+	if name != "" {
+		source.Initiator = &libvirtxml.DomainDiskSourceNetworkInitiator{IQN: &libvirtxml.DomainDiskSourceNetworkIQN{Name: name}}
+	}
+	if a.user != "" {
+		source.Auth = &libvirtxml.DomainDiskAuth{Username: a.user, Secret: &libvirtxml.DomainDiskSecret{Type: "iscsi", Usage: iqn}}
+	}
+	d := newDiskXML(a.disk(), Disk{}, "vdb")
+	d.Source = &libvirtxml.DomainDiskSource{Network: source}
+	return a.diskRecipe("libvirt over iSCSI, among the devices of a domain (virsh edit, or virsh attach-device with a file)"+note, d)
+}
