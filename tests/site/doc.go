@@ -26,6 +26,15 @@
 //   - the images of excluded and removed disks are unchanged, and unsent writes can still be read;
 //   - the plan becomes ready again.
 //
+// The subtest volumes adds a gateway with attached volumes to the plan: shared and exclusive ones with CHAP, one on an adopted disk, and
+// one for NBD. As root, the gateway's data disk is 80 % full. Once the plan is ready, the gateway or the whole site is lost, or the
+// volumes are moved, or served by force at their newest or an earlier point. Sizes, secrets and settings change at both sites. Each
+// daemon is killed at each stage of the failback in turn. The test checks that:
+//
+//   - at each site, QEMU and libiscsi find the model's content, identifiers and settings, and no acknowledged write is lost on the way home;
+//   - a client without the secret, which tries all the time, never attaches a volume, and a replaced secret does not work again;
+//   - afterwards the adopted disk and the standby disks follow the volumes, and the standby gateway has kept nothing.
+//
 // In the subtest accidents, an operator starts, fails over and takes over a VM without regard to where it runs. Any command may be
 // refused. The test checks that:
 //
@@ -40,6 +49,6 @@
 // The flags are in main_test.go. For example, these commands run 100 round trips with four seeds side by side, and 1,000 operations
 // with the programs of Debian 13:
 //
-//	go run ./tests/runner -full -race=false -count 4 -run ChangingSite ./tests/site -- -round-trips 25 -operations 0 -accidents 0
+//	go run ./tests/runner -full -race=false -count 4 -run ChangingSite ./tests/site -- -round-trips 25 -operations 0 -accidents 0 -volume-trips 0
 //	go test ./tests/site -run ChangingSite -v -timeout 0 -operations 1000 -root "$PWD/build/next-clients/root"
 package site

@@ -27,6 +27,7 @@ type failback struct {
 	commands  map[string]chan result // the latest at each daemon
 	failure   error                  // of the latest command that has failed
 	crashAt   string                 // the stage from which a daemon is killed, once
+	victim    string                 // that daemon; empty for a random one beside a returning VM
 }
 
 func (s *site) failBack(chosen selection) {
@@ -134,7 +135,11 @@ func (f *failback) reach(stage string) {
 		}
 		if f.crashAt != "" && f.reached(f.crashAt) {
 			f.crashAt = ""
-			f.crash([]*host{f.anyReturning().home, f.standby}[f.rand.IntN(2)])
+			if f.victim != "" {
+				f.restart(f.victim)
+			} else {
+				f.crash([]*host{f.anyReturning().home, f.standby}[f.rand.IntN(2)])
+			}
 		}
 		if f.reached(stage) {
 			return nil

@@ -23,8 +23,7 @@ func (s *site) crash(h *host) {
 	case daemon == "libvirtd":
 		s.killLibvirt(h)
 	case daemon != node || !slices.ContainsFunc(s.vms, (*vm).onClone):
-		s.kill(daemon)
-		s.boot(daemon)
+		s.restart(daemon)
 	}
 }
 
@@ -36,6 +35,8 @@ type failover struct {
 	lost    bool // the gateways of the selected VMs are killed first
 	advised bool // the operator waits for the node's advice, and runs that instead of forcing the failover
 	earlier bool // to a snapshot of the only selected VM
+
+	alsoLost string // a further gateway that is killed, and stays down
 }
 
 // failOver begins when the status is ok. The guests write until then. A VM that was shut down just before must start too.
@@ -61,8 +62,11 @@ func (s *site) failOver(f failover) {
 			candidates[v] = v.guest.states()[v.reached:]
 		}
 	}
+	if f.alsoLost != "" {
+		s.kill(f.alsoLost)
+	}
 	if f.advised {
-		command = s.awaitAdvice(lost)
+		command = s.awaitAdvice(len(lost))
 	}
 	finish := s.beginDisturbed(command, s.oneIn(4) && !f.earlier, time.Second, s.standby)
 	for _, v := range f.vms {

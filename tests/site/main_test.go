@@ -19,6 +19,7 @@ import (
 var (
 	count     = flag.Int("operations", -1, "number of operations between the round trips; by default each one once, or a few with -short")
 	trips     = flag.Int("round-trips", -1, "number of round trips; by default one of each kind, or 2 with -short")
+	sanTrips  = flag.Int("volume-trips", -1, "number of round trips of attached volumes; by default one of each kind, or 1 with -short")
 	accidents = flag.Int("accidents", -1, "number of random accidents; by default 20, or none with -short")
 	vmCount   = flag.Int("vms", 2, "number of VMs with which each sequence begins")
 	patience  = flag.Duration("patience", testenv.WaitLimit, "time limit of each command and each wait")
@@ -59,7 +60,7 @@ func restartIn(namespace, script, name string) {
 }
 
 // totals counts the work of all sequences.
-type totals struct{ roundTrips, restores, operations, kills, states, points, pauses, reasons int }
+type totals struct{ roundTrips, volumeTrips, restores, operations, kills, states, points, pauses, reasons int }
 
 // amount returns the value of a flag, or its default for this tier.
 func amount(flag *int, short, full int) int {
@@ -86,6 +87,14 @@ func TestChangingSite(t *testing.T) {
 		operationsLeft, tripsLeft = operationsLeft-operations, tripsLeft-trips
 		t.Run(fmt.Sprint("sequence-", n+1), func(t *testing.T) { newSite(t, l).live(operations, trips) })
 	}
+	if n := amount(sanTrips, 1, len(sanDepartures)); n > 0 {
+		t.Run("volumes", func(t *testing.T) {
+			s := newSAN(t, l)
+			for i := range n {
+				s.roundTrip(sanDepartures[i%len(sanDepartures)])
+			}
+		})
+	}
 	if n := amount(accidents, 0, 20); n > 0 {
 		t.Run("accidents", func(t *testing.T) { newStory(t, l).haveAccidents(n) })
 	}
@@ -94,12 +103,12 @@ func TestChangingSite(t *testing.T) {
 }
 
 // populate creates VMs on the source hosts in turn. The plan is drafted when only the first VM and its network are known.
-func (s *site) populate() {
+func (s *site) populate(count int) {
 	s.weir(node, "cluster", "defaults", "--standby", s.named("disks"))
 	for _, h := range s.sources() {
 		s.protectOn(h, "--all", "--every", "1h")
 	}
-	for i := range *vmCount {
+	for i := range count {
 		v := s.newVM(fmt.Sprint("vm", i+1), s.sources()[i%2])
 		v.start()
 		v.addDisk()
@@ -113,7 +122,7 @@ func (s *site) populate() {
 
 // live spreads round trips evenly among random operations.
 func (s *site) live(count, trips int) {
-	s.populate()
+	s.populate(*vmCount)
 	if v := s.anyVM(); count > 0 {
 		v.periodic = s.rand.IntN(periodicStretch)
 		v.protect()

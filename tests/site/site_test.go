@@ -72,6 +72,9 @@ type site struct {
 	daemons map[string]*harness.Daemon
 	vms     []*vm // without the retired ones
 
+	provider string            // the address of the node
+	portals  map[string]portal // by gateway
+
 	dueChanges []int    // indexes of inventoryChanges
 	usedNames  []string // by createVM
 }
@@ -81,12 +84,13 @@ func newSite(t *testing.T, l *lab, flags ...string) *site {
 	s := &site{lab: l, t: t, rand: testenv.Rand(t), dir: t.TempDir(), sockets: virttest.Dir(t), daemons: map[string]*harness.Daemon{}}
 	t.Cleanup(s.close)
 	s.must(os.Mkdir(s.named("disks"), 0o700))
-	s.tool(s.binary, "cluster", "init", "--out", s.named("certs"), "--nodes", node, "--gateways", "gw1,gw2,dr")
-	listen := testenv.Address(t)
+	s.tool(s.binary, "cluster", "init", "--out", s.named("certs"), "--nodes", node, "--gateways", "gw1,gw2,dr,"+sanGateway)
+	s.provider = testenv.Address(t)
+	s.portals = map[string]portal{}
 	config := s.file("yaml", fmt.Appendf(nil, "hypervisors: {kvm1: {libvirt: %q}}\ndisk_places: [%q]\nalerts: {rules: {two_copies: {for: 1s}}}\n", s.standby.URI, s.named("disks")))
-	s.launch(node, "provider", "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--listen", listen, "--serve-nbd", testenv.Address(t), "--config", config)
+	s.launch(node, "provider", "--bootstrap", "--replicas", "1", "--keep-last", "-1", "--listen", s.provider, "--serve-nbd", testenv.Address(t), "--config", config)
 	for _, h := range s.hosts() {
-		s.launch(h.gateway, append([]string{"gateway", "--providers", listen, "--nbd", "127.0.0.1:0", "--iscsi", "off"}, flags...)...)
+		s.launchGateway(h.gateway, flags...)
 		s.protectOn(h, "--all", "--once") // the gateway learns where its libvirt is
 		flags = nil
 	}
@@ -120,6 +124,17 @@ func (s *site) launch(name string, args ...string) {
 		Data: s.named(name), Log: s.named(name + ".log"), Env: []string{"XDG_CACHE_HOME=" + s.named("cache"), "GOGC=400", "TZ=" + morningZone}, MayFail: true}.Start(s.t.Context())
 	s.must(err)
 	s.daemons[name] = d
+}
+
+func (s *site) launchGateway(name string, flags ...string) {
+	at := portal{iscsi: testenv.Address(s.t), nbd: testenv.Address(s.t)}
+	s.portals[name] = at
+	s.launch(name, append([]string{"gateway", "--providers", s.provider, "--nbd", at.nbd, "--iscsi", at.iscsi}, flags...)...)
+}
+
+func (s *site) restart(daemon string) {
+	s.kill(daemon)
+	s.boot(daemon)
 }
 
 func (s *site) kill(daemon string) {

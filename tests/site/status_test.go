@@ -46,10 +46,10 @@ func (s *site) awaitOK() {
 	s.log("the status is ok")
 }
 
-// awaitAdvice returns the first command that weir status prints once the node misses the hosts.
-func (s *site) awaitAdvice(lost []*host) []string {
+// awaitAdvice returns the first command that weir status prints once the node misses that many hosts.
+func (s *site) awaitAdvice(lost int) []string {
 	s.await("the node misses the lost hosts", func() error {
-		if found := s.awaitStage(node, api.SiteHostLost); len(found.Hosts) != len(lost) {
+		if found := s.awaitStage(node, api.SiteHostLost); len(found.Hosts) != lost {
 			return fmt.Errorf("WRONG STATUS: %+v", found)
 		}
 		return nil

@@ -60,7 +60,7 @@ func newPairRig(t *testing.T, flags ...string) *pairRig {
 	}
 	r := &pairRig{t: t, ctx: testContext(t, parentLimit), net: net, dir: t.TempDir()}
 	certs, provider := filepath.Join(r.dir, "certs"), net.Address("p1")+":8481"
-	run(t, r.ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw")
+	run(t, r.ctx, weirBinary, "cluster", "init", "--out", certs, "--nodes", "p1", "--gateways", "gw,dr")
 	r.startProvider()
 	config := filepath.Join(r.dir, "gateway.yaml")
 	r.must(os.WriteFile(config, fmt.Appendf(nil, "log_budget: 32M\nepoch_bytes: 8M\npair: {timeout: %v}\n", *pairTimeout), 0o600))
