@@ -68,11 +68,17 @@ func TestGatewayLeavesTheReserveToHosts(t *testing.T) {
 	ok(nil, os.WriteFile(existing, content[:4096], 0o600))
 	refused(second(s.standbyDisks.AddDisk(ctx, api.DiskAdd{Volume: "v", Kind: "raw", Place: existing, Policy: "overwrite"})), "the disk was not added")
 
+	testenv.Until(t, "the node knows that the group cannot fail back", func() bool {
+		seen, _, _ := s.main().Cluster.LatestOf(s.main().Path.ID())
+		return strings.Contains(seen.GetMachine().GetHome().GetFailbackObstacle(), "must stay free")
+	})
 	ok(node.failovers.Failover(ctx, api.FailoverRequest{Group: "g1/main", Force: true, Without: []string{"v"}}, quiet))
 	testenv.Until(t, "the gateway is fenced", func() bool { return s.main().Diverged.Get() != nil })
 	refused(second(s.failbackService.StartFailback(ctx, api.DefaultGroup, api.FailbackStart{Lost: true})), "the failback was not started")
 
-	// A failback that had started when there was space stops while it copies.
+	// A failback that had started when there was space stops while it copies. A change of the base gives it something to copy.
+	base := filepath.Join(s.main().Home.Dir(), "base-"+s.main().VolumeIDs()[0].String()+".raw")
+	ok(nil, os.WriteFile(base, noiseOf(2, 1<<20), 0o600))
 	ok(nil, s.main().Record.Change(func(r *group.Record) { r.Failback = new(s.main().Path.ID()) }))
 	s.gateway.Reopen(s.main())
 	testenv.Eventually(t, "the failback has stopped", func() error {

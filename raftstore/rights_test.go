@@ -116,7 +116,7 @@ func (c *testCluster) ask(cl *rpc.Client, method string, request any) error {
 
 func (e *estate) take(name string) *rpc.OpenSessionRequest {
 	id := ident.NewUUID()
-	return &rpc.OpenSessionRequest{Group: e.gw.group.UUID[:], Gateway: id[:], GatewayName: name, Takeover: true, Replace: true}
+	return &rpc.OpenSessionRequest{Group: e.gw.group.UUID[:], Gateway: id[:], GatewayName: name, Takeover: true, Replace: true, Force: true}
 }
 
 // requests returns a request about gw's objects for each method that takes one.

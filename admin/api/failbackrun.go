@@ -153,7 +153,8 @@ func (r FailbackRun) HostSteps() (steps []string) {
 		switch {
 		case !m.Served || m.LeftOut != "":
 		case slices.Contains(m.Finished, "start"):
-			steps = append(steps, Step("attach the hosts of "+m.Name+" at gateway "+m.Home+"; for their commands, run there", "weir volume attach VOLUME"))
+			steps = append(steps, Step("attach the hosts of "+m.Name+" at gateway "+m.Home+"; for their commands, run there",
+				"weir volume attach VOLUME"))
 		case r.Stage == StageCanceled && len(m.Finished) > 0:
 			steps = append(steps, Step("gateway "+m.Home+" keeps the data that it has fetched for the next failback; to discard that data, run there",
 				FailbackScope{Machine: m.Name}.Command()+" --undo"))

@@ -65,7 +65,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, databases, migration, cpu, admin, latency, cutover, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
+		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, point-read, pgbench, databases, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -106,6 +106,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = measureAdmin(ctx, o)
 		case "latency":
 			table, err = measureLatency(ctx, o)
+		case "failback":
+			table, err = measureFailback(ctx, o)
 		case "cutover":
 			table, err = measureCutover(ctx, o)
 		case "nbd-alone":

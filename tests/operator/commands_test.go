@@ -35,6 +35,7 @@ type command struct {
 	snapshot  string            // the name of a snapshot that it deletes or renames
 	purges    string            // GATEWAY/GROUP
 	restores  string            // the group that it restores
+	returns   string            // the ID of a group that it fails back, and removes at the other gateway
 	decides   bool              // it may change the site that has a group
 	names     bool              // it may replace a point's name or a schedule that another command of its step sets
 	unlocks   bool              // it may shorten a lock
@@ -58,6 +59,9 @@ func (c command) destroys() bool {
 
 // covers reports whether the command may change or remove a volume.
 func (c command) covers(v *volume) bool {
+	if c.returns == v.GroupID {
+		return true
+	}
 	return c.at == v.gateway && (c.volume == v.Name || c.replaces == v.Group || c.revertsTo != "" && c.volume == "" && c.group == v.Group)
 }
 
@@ -65,6 +69,9 @@ func (c command) covers(v *volume) bool {
 func (c command) dropsSnapshot(s *state, key snapshotKey) bool {
 	if g := s.group(node, key.group); c.purges != "" {
 		return g.Gateway != nil && g.Gateway.Name+"/"+g.Name == c.purges
+	}
+	if c.returns == key.group && !slices.Contains(snapshotNames, key.name) {
+		return true
 	}
 	return c.snapshot == key.name && s.group(c.at, key.group).Name == c.group
 }

@@ -250,6 +250,9 @@ func (m *model) runCommands(ctx context.Context, s step) ([]result, error) {
 func (m *model) settle(ctx context.Context, certain bool) (s *state, err error) {
 	var last []string
 	err = eventually(ctx, func() (err error) {
+		if err := m.w.cancelFailbacks(ctx); err != nil {
+			return err
+		}
 		if s, err = m.w.observe(ctx); err != nil {
 			return err
 		}

@@ -309,7 +309,10 @@ func TestRestoreIsAHandover(t *testing.T) {
 		t.Errorf("the host is not named: %s", out)
 	}
 	_ = host.Close()
-	readOnly(t, ctx, s.gateway, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "weir failback gw2/main")
+	testenv.Until(t, "the status advises the failback", func() bool {
+		st, err := s.gateway.Client.Status(ctx)
+		return err == nil && strings.Contains(st.Health.Action, "weir failback gw2/main")
+	})
 	write(t, second, pattern(1, 4096), 0)
 	weir(t, ctx, s.provider, "failback", "gw2/main")
 	weir(t, ctx, s.gateway, "failback", "gw2/main", "--yes")

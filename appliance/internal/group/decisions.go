@@ -46,7 +46,8 @@ func (g *Group) act(f Record) replicate.Act {
 		return replicate.Takeover
 	}
 	// A setting applies to every group at every start, so it must not undo a cutover or a failover.
-	if left := f.ReadOnly != nil && (errors.Is(f.ReadOnly.err(), errFailedOver) || errors.Is(f.ReadOnly.err(), ErrMoved)); g.Proc.Config.Takeover && !left && f.InPlace == nil {
+	left := f.ReadOnly != nil && (errors.Is(f.ReadOnly.err(), errFailedOver) || errors.Is(f.ReadOnly.err(), ErrMoved))
+	if g.Proc.Config.Takeover && !left && f.InPlace == nil {
 		return replicate.Takeover
 	}
 	return replicate.None

@@ -93,7 +93,8 @@ func (r *Record) describe(caller Caller, now time.Time) api.FailbackRun {
 }
 
 func (r *Record) describeMachine(m *Machine, now time.Time) api.FailbackMachine {
-	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent, Served: m.Served, Aliases: m.Aliases, Hosts: m.Hosts}
+	out := api.FailbackMachine{Name: m.Name, GroupID: m.Group, Home: m.Home, Unsent: m.Unsent,
+		Served: m.Served, Aliases: m.Aliases, Hosts: m.Hosts}
 	if r.isLeftOut(m) {
 		out.LeftOut = m.Blocked
 		return out

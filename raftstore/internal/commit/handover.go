@@ -24,7 +24,6 @@ import (
 const (
 	requestLife = 15 * time.Second // a request ends unless it is repeated
 	drainedLife = 5 * time.Second  // much less than a gateway holds writes after a report
-	quietAfter  = 5 * time.Second  // a gateway reports its lag every second
 	idleAnswer  = 12 * time.Second // an idle gateway checks its session more often
 	busyAnswer  = 45 * time.Second
 
@@ -101,9 +100,9 @@ func (hs *handovers) request(group ident.GroupID, term uint64, holder contact.Co
 		return nil
 	case h.draining && silence < idleAnswer:
 		return errDraining
-	case holder.Report == nil, holder.IsDown(), policy.Retired:
+	case holder.IsDown(), policy.Retired:
 		return nil
-	case report.Lag == 0 && (silence > idleAnswer || (holder.State == contact.Online && holder.Age > quietAfter)):
+	case report.Lag == 0 && silence > idleAnswer:
 		return nil
 	case silence > busyAnswer:
 		return errNoAnswer

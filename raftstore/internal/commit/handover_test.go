@@ -24,6 +24,8 @@ func TestWaitForAHandoverIsBounded(t *testing.T) {
 	}{
 		"it drains slowly":          {holder: holder(contact.Online, time.Hour), answers: 100, drains: true, seconds: 100},
 		"it stops answering":        {holder: holder(contact.Online, time.Hour), answers: 10, seconds: 55, want: errNoAnswer},
+		"the node has just started": {holder: contact.Contact{State: contact.Unknown}, answers: 3, drains: true, seconds: 3},
+		"it has never reported":     {holder: contact.Contact{State: contact.Unknown}, seconds: 13},
 		"it is unreachable":         {holder: holder(contact.Unreachable, time.Hour)},
 		"an earlier release idles":  {holder: holder(contact.Online, 0), seconds: 13},
 		"an earlier release writes": {holder: holder(contact.Online, time.Second), seconds: 46, want: errNoAnswer},

@@ -109,7 +109,8 @@ func (s *Manager) proposeAll(ctx context.Context, run *api.FailbackRun, orders [
 			proposals = append(proposals, proposal{order: o, Group: o.Group, refusal: fmt.Errorf("%s; afterwards, authorize the failback again", cause)})
 			run.Effects = append(run.Effects, "Machine "+o.Name+" is not authorized, so it stays at the standby site with the machines that depend on it: "+cause)
 		case needed:
-			proposals, plans, run.Effects = append(proposals, p), append(plans, p.plan), append(run.Effects, strings.TrimSpace(p.Effect+" "+p.warning))
+			proposals, plans = append(proposals, p), append(plans, p.plan)
+			run.Effects = append(run.Effects, strings.TrimSpace(p.Effect+" "+p.warning))
 		}
 	}
 	if refusals != nil && len(plans) == 0 {

@@ -105,7 +105,8 @@ func (s *Manager) startOrder(ctx context.Context, st *rpc.StatusReply, in api.Fa
 }
 
 // addMachines adds the VMs and the attached volumes that are at the standby site. It returns a note for each other machine that runs there.
-func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine, scope api.FailbackScope) (notes []string, _ error) {
+func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order []api.RunMachine,
+	scope api.FailbackScope) (notes []string, _ error) {
 	for _, planned := range order {
 		g := cluster.GroupByID(st, planned.GroupID)
 		record, live := g.GetMachine(), g.GetMachine().GetLive()
@@ -118,7 +119,8 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 			r.Machines = append(r.Machines, m)
 		case live == nil:
 		case record.GetKind() == "":
-			notes = append(notes, api.Steps("group "+describe.GroupName(g)+" is left out, because no gateway serves it", describe.Relocation(g).Action()))
+			notes = append(notes, api.Steps("group "+describe.GroupName(g)+" is left out, because no gateway serves it",
+				describe.Relocation(g).Action()))
 		case record.GetKind() == api.SourceServer:
 			notes = append(notes, "machine "+name+" is left out, because it is a physical server; it returns through weir restore in a rescue system, as guide/failback.md describes")
 		case record.GetKind() != api.SourceVM:
@@ -126,13 +128,14 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 		case live.GetClone() != "" && live.GetNode() != r.Node:
 			return nil, api.Advise(fmt.Errorf("%w: machine %s runs on a clone at node %s", api.ErrConflict, name, live.GetNode()), "%s", api.Step("run at that node", scope.Command()))
 		default:
-			m.Facts = failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(), Place: placeOf(live)}
-			m.Aliases = served.Aliases
+			m.Facts = failback.Facts{Name: name, Group: planned.GroupID, GroupName: g.GetName(), Home: record.GetHome().GetGateway(),
+				Place: placeOf(live), Aliases: served.Aliases}
 			r.Machines = append(r.Machines, m)
 		}
 	}
 	if len(r.Machines) == 0 {
-		return nil, api.Advise(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there", api.ErrConflict, scope.Title()), "%s",
+		return nil, api.Advise(fmt.Errorf("%w: for %s, no protected VM runs at the standby site, and no volume is served there",
+			api.ErrConflict, scope.Title()), "%s",
 			api.Steps(append(notes, api.Step("to see where the machines run", "weir machine list"))...))
 	}
 	return notes, nil

@@ -112,7 +112,8 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 	return next
 }
 
-// refreshVolumes is refresh for attached volumes. It also stores the result, because nothing else writes their record while they are at home.
+// refreshVolumes is refresh for attached volumes. It also stores the result, because nothing else writes their record
+// while they are at home.
 func (r *readiness) refreshVolumes(ctx context.Context, g *group.Group, seen *rpc.GroupStatus) dryRun {
 	self := g.Proc.CertName
 	if seen.GetGatewayName() != self || seen.GetMachine().GetLive() != nil || g.Diverged.Get() != nil || len(g.Path.Volumes()) == 0 {

@@ -75,7 +75,8 @@ func (s *Manager) reclaim(ctx context.Context, in api.FailbackRequest) (run api.
 		return run, err
 	}
 	for i, p := range permits {
-		if err := s.gateway.Reclaim(ctx, p, func(ctx context.Context) error { return s.reclaimerOf(p).reclaim(ctx, p, in.Reclaim, online) }); err != nil {
+		reclaim := func(ctx context.Context) error { return s.reclaimerOf(p).reclaim(ctx, p, in.Reclaim, online) }
+		if err := s.gateway.Reclaim(ctx, p, reclaim); err != nil {
 			return run, fmt.Errorf("machine %s: %w", p.Machine, err)
 		}
 		s.c.Proc.Event("warning", "failback.reclaimed", fmt.Sprintf("failback %s was ended at this host: %s", p.Failback, run.Effects[i]))
@@ -122,7 +123,8 @@ func (s *Manager) reclaimable(ctx context.Context, scope api.FailbackScope) (per
 		}
 	}
 	if len(permits) == 0 {
-		return nil, false, errors.Join(fmt.Errorf("%w: no failback of %s keeps a VM on this host from starting, or has overwritten a volume", api.ErrNotFound, scope.Title()), damage)
+		return nil, false, errors.Join(fmt.Errorf("%w: no failback of %s keeps a VM on this host from starting, or has overwritten a volume",
+			api.ErrNotFound, scope.Title()), damage)
 	}
 	return permits, unreachable == nil, nil
 }

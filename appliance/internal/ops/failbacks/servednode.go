@@ -97,7 +97,8 @@ func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (api.Fai
 	if describe.FindMachine(st.GetGroups(), scope.Machine) != nil {
 		return scope, nil
 	}
-	if _, err := s.c.Plans.StartOrder(ctx, scope.Machine, api.Selection{}); !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid) {
+	_, err = s.c.Plans.StartOrder(ctx, scope.Machine, api.Selection{})
+	if !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid) {
 		return api.FailbackScope{Plan: scope.Machine}, nil
 	}
 	g, err := s.c.findGroup(st, scope.Machine)

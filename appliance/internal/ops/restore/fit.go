@@ -80,8 +80,8 @@ func checkDevice(v *intercept.Volume, size int64) error {
 	defer device.Close()
 	have, err := device.Seek(0, io.SeekEnd)
 	if err == nil && have < size {
-		return api.Advise(fmt.Errorf("%w: volume %s has grown to %d bytes, and its device %s has %d", api.ErrConflict, v.Name(), size, v.Image(), have),
-			"enlarge the device")
+		return api.Advise(fmt.Errorf("%w: volume %s has grown to %d bytes, and its device %s has %d",
+			api.ErrConflict, v.Name(), size, v.Image(), have), "enlarge the device")
 	}
 	return err
 }

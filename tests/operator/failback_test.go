@@ -1,0 +1,94 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
+	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// failBackTo is weir failback at the node, and then at the gateway. With hold it only copies, and cancelFailbacks then leaves a
+// partly overwritten group to the next commands.
+func failBackTo(at target, hold bool) command {
+	line := "failback --yes " + at.Name + option(hold, "--hold")
+	c := command{at: at.gateway, line: line, replaces: at.Name, returns: at.ID, decides: true}
+	c.run = func(ctx context.Context, w *world, d *client.Client) (promise, error) {
+		request := func(d *client.Client, in api.FailbackRequest) (api.FailbackRun, error) {
+			in.Machine = at.ID
+			return client.Do(ctx, d, calls.RequestFailback, calls.With[api.FailbackRequest]{Body: in})
+		}
+		run, err := request(w.api(node), api.FailbackRequest{Hold: hold})
+		for i := 0; i < 2 && err == nil; i++ { // the first reply has the confirmation
+			run, err = request(d, api.FailbackRequest{Authorize: run.Confirmation})
+		}
+		for err == nil && run.Ended.IsZero() && run.Action == "" && run.Progress().Waiting == "" {
+			list, failed := client.Do(ctx, d, calls.ListFailbackRuns, calls.None{})
+			if err = cmp.Or(failed, backoff.Sleep(ctx, 100*time.Millisecond)); err == nil {
+				run, err = run.Find(list.Items)
+			}
+		}
+		return func(m *model, after *state) error {
+			for _, v := range after.volumesOf(at.gateway, at.Name) {
+				if want := m.recoverableOf(v.GroupID, v.ID); run.Stage == api.StageDone && !want.allows(v.content) {
+					return fmt.Errorf("%s has come back with %v, want %v", v.Name, v.content, want)
+				}
+			}
+			return nil
+		}, err
+	}
+	return c
+}
+
+// cancelFailbacks returns an error until all failbacks have ended. It cancels those whose commands were refused or interrupted.
+func (w *world) cancelFailbacks(ctx context.Context) error {
+	list, err := client.Do(ctx, w.api(node), calls.ListFailbackRuns, calls.None{})
+	for _, r := range list.Items {
+		if r.Ended.IsZero() {
+			in := calls.With[api.FailbackCancel]{Body: api.FailbackCancel{FailbackScope: r.FailbackScope}}
+			return fmt.Errorf("failback %+v: %v", r, errorOf(client.Do(ctx, w.api(node), calls.CancelFailback, in)))
+		}
+	}
+	return err
+}
+
+// Random sequences rarely get this far. A group is handed over, a failback is canceled and undone by an overwrite, and another one ends.
+//
+//weir:full-only
+func TestOperatorFailsBack(t *testing.T) {
+	binary, err := harness.Build(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	home, other, w := gateways[0], gateways[1], &world{binary: binary}
+	away := decide(other, "mail", api.GroupAct{Act: api.ActRestore, From: home + "/mail"})
+	commands := func(at target) []command {
+		return []command{
+			createGroup(home, "mail"), createVolume(home, "mail", "box"), createSnapshot(home, "mail", snapshotNames[0]),
+			grantGroup(home+"/mail", other), createGroup(other, "mail"),
+			away, failBackTo(at, true), decide(home, "mail", api.GroupAct{Act: api.ActOverwrite}), away, failBackTo(at, false),
+		}
+	}
+	next := func(now *state, i int) step {
+		g, _ := now.status[home].Group("mail")
+		return step{commands: commands(target{home, g})[i : i+1]}
+	}
+	_, err = w.play(t.Context(), len(commands(target{})), next, func(_ int, s step, results []result) {
+		testenv.Progress(t, "%v: %q", s, results)
+		if len(results) == 0 || results[0].err != nil {
+			t.Errorf("%v: %q", s, results)
+		}
+	})
+	if err := errors.Join(err, os.RemoveAll(w.dir)); err != nil {
+		t.Fatal(err)
+	}
+}
