@@ -62,7 +62,8 @@ func TestFailbackFollows(t *testing.T) {
 		t.Fatal(err)
 	}
 	first = restarted(t, ctx, first)
-	failbackAfter(t, ctx, first, 1) // the failback resumes by itself
+	weir(t, ctx, first, "session", "forget", "v") // the kill may have preceded the last logout
+	failbackAfter(t, ctx, first, 1)               // the failback resumes by itself
 	w.goesOn(t, ctx)
 
 	hook(t, first, "returned", "touch "+filepath.Join(first.Data, "is-back"))

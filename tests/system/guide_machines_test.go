@@ -178,7 +178,7 @@ func TestGuideFailoverEarlier(t *testing.T) {
 	s.comesBack(t, ctx)
 	waitDisks(t, ctx, s.gateway, "web")
 	wantCPUs(t, ctx, s.gateway, 3)
-	wantCPUs(t, ctx, s.provider, 5, "--point", "encrypted")
+	wantCPUs(t, ctx, s.gateway, 5, "--point", "encrypted")
 }
 
 // fillsAfterRestart leaves the node as a crash does just after a failover has created its clone. A real fill of this size is too fast to interrupt.

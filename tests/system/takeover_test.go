@@ -132,11 +132,11 @@ func TestTakeover(t *testing.T) {
 	}
 	lap("start and first writes")
 
+	devs, numbers, closeAll := connections(t, ctx, first)
 	stopAt := time.AfterFunc(time.Duration(100+rng.IntN(400))*time.Millisecond, func() { _ = syscall.Kill(first.PID(), syscall.SIGSTOP) })
 	defer stopAt.Stop()
 	working, quit := context.WithCancel(ctx)
 	ended := make(chan error, 1)
-	devs, numbers, closeAll := connections(t, ctx, first)
 	go func() {
 		w := stamp.Workload{Seed: rng.Uint64(), InFlight: 4, Blocks: crashVolumeBytes / stamp.BlockSize, Pause: 2 * time.Millisecond}
 		ended <- w.Run(working, h, devs, numbers)

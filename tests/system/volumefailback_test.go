@@ -69,12 +69,19 @@ func (s *servedSites) change(d *harness.Daemon, volume string, off int64) {
 	p, c := pattern(100+s.writes, 64<<10), dialNBD(s.t, d, volume)
 	s.must(errors.Join(c.WriteAt(p, off, true), c.Close()))
 	copy(s.model[volume][off:], p)
-	s.weir(d, "session", "list") // gives the gateway the time to record the logout before it is killed
 }
 
 func (s *servedSites) restart(d **harness.Daemon) {
 	s.must((*d).Kill())
 	*d = start(s.t, s.ctx, (*d).Spec)
+	s.forgetHosts(*d)
+}
+
+// forgetHosts is needed because a kill may precede the record of a logout.
+func (s *servedSites) forgetHosts(d *harness.Daemon) {
+	for name := range s.model {
+		_, _ = harness.Run(s.ctx, weirBinary, "session", "forget", name, "--admin", d.Addresses.Admin) // d need not have the volume
+	}
 }
 
 // failOver loses an unsent write at home, and lets gw2 serve the standby disks as its group main. It returns the content of v at home.
@@ -92,6 +99,7 @@ func (s *servedSites) failOver() (outdated []byte) {
 	}
 	s.weir(s.standby, restore...)
 	s.gateway = start(s.t, s.ctx, s.gateway.Spec)
+	s.forgetHosts(s.gateway)
 	s.change(s.standby, "v", 1<<20)
 	s.weir(s.standby, "wait", "v")
 	return outdated

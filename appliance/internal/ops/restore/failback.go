@@ -158,6 +158,9 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 		return api.Failback{}, err
 	}
 	if f := failbacksOf(g).get(); f != nil && f.state() != api.FailbackFailed {
+		if err := checkNoHosts(ctx, g); err != nil {
+			return api.Failback{}, err
+		}
 		f.wakeUp(in.Lost)
 		return f.describe(), nil
 	}
@@ -188,10 +191,9 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	if err := CheckFits(ctx, g, h); err != nil {
 		return api.Failback{}, fmt.Errorf("%w: the failback was not started: %w", api.ErrConflict, err)
 	}
-	if err := FollowerOf(g).KeepHostsOut(ctx); err != nil {
+	if err := checkNoHosts(ctx, g); err != nil {
 		return api.Failback{}, err
 	}
-	FollowerOf(g).Pause() // hosts may read the outdated volumes until the handover
 	if err := g.Record.Change(func(f *group.Record) { f.Failback = &from }); err != nil {
 		return api.Failback{}, err
 	}
@@ -202,6 +204,15 @@ func (s *FailbackService) StartFailback(ctx context.Context, groupName string, i
 	f.wakeUp(in.Lost)
 	g.Event("info", "failback.started", "group "+g.Name+" is failing back: its newest point is compared with this gateway's content")
 	return f.describe(), nil
+}
+
+// checkNoHosts refuses a command that would wait for hosts without a limit. Until the handover, they may attach again and read.
+func checkNoHosts(ctx context.Context, g *group.Group) error {
+	release, err := g.Shared.Access.Guard(ctx, "is being failed back", g.VolumeIDs()...)
+	if err == nil {
+		release()
+	}
+	return err
 }
 
 // heldByNobody reports whether a cutover or a failover has left the group to no gateway.
