@@ -22,6 +22,7 @@ func TestPlanFailsBack(t *testing.T) {
 		s.holds(s.uri(s.gw1, "ds"), 2+i)
 		s.shows(s.p1, "recovery check site", "plan site is ready")
 		s.has(s.weir(s.gw1, "verify ds"), "equal")
-		t.Log(s.weir(s.gw1, "snapshot list ds"), s.weir(s.p1, "disk list"), s.weir(s.p1, "status"), s.weir(s.p1, "pin list"))
+		s.has(s.weir(s.p1, "pin list"), "nothing pins")
+		s.shows(s.p1, "status", "(provider): ok")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/cluster"
@@ -112,9 +113,8 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 		return api.Advise(fmt.Errorf("%w: replication is off", api.ErrConflict), "start with --replication on")
 	}
 	if g := was.Group; g != nil {
-		if op, returning := g.Gate.InProgress(gate.MachineFailback); returning && g.Protector() == nil {
-			text, advice := op.Describe(g.Name)
-			return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", advice)
+		if err := checkNotReturning(g); err != nil {
+			return err
 		}
 		return g.CheckDecision(a)
 	}
@@ -123,6 +123,23 @@ func (gw *Gateway) checkDecision(entry *group.Entry, was *group.EntryState, a ap
 		return cmp.Or(err, api.ErrUnavailable)
 	}
 	return nil
+}
+
+// cancellationGrace is how long a gateway may take to learn that a failback was canceled at a node.
+const cancellationGrace = 3 * time.Second
+
+// checkNotReturning refuses a decision about attached volumes that weir failback is bringing to this gateway.
+func checkNotReturning(g *group.Group) error {
+	for began := time.Now(); ; time.Sleep(daemon.StartPoll) {
+		op, returning := g.Gate.InProgress(gate.MachineFailback)
+		if !returning || g.Protector() != nil {
+			return nil
+		}
+		if time.Since(began) > cancellationGrace {
+			text, advice := op.Describe(g.Name)
+			return api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, text), "%s", advice)
+		}
+	}
 }
 
 // recordDecision is the point of no return. It also reserves the names of the volumes that a restore will bring.
