@@ -47,7 +47,11 @@ type EpochVolume struct {
 	Extents   []Extent
 	Old       View  // at the last committed point
 	New       View  // at the end of the epoch
-	HostBytes int64 // bytes that the host wrote during the epoch
+	HostBytes int64 // bytes that the host wrote, zeroed or discarded during the epoch
+
+	// PayloadBytes counts the data of the epoch's writes in the log. It excludes discards, zeroing, writes that consist of zeroes,
+	// and data that is sent from the base.
+	PayloadBytes int64
 
 	// Compare is true if the group has lost its record of what the provider lacks. Extents then covers everything that may differ,
 	// and Old may be unreadable. Comparing New with the provider's point gives the actual changes.
@@ -277,6 +281,7 @@ func (o *outbox) epochVolume(e *Epoch, info *checkpoint.Volume) (EpochVolume, er
 		written = e.layer.sealed(info.Number)
 		if w := e.layer.volume(info.Number); w != nil {
 			v.HostBytes = w.hostBytes.Load()
+			v.PayloadBytes = w.payload.Load()
 		}
 	}
 	if o.bases.get(info.Number) != nil && e.first <= ident.Seq(o.ledger.baseEnd.Load()) {

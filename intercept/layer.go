@@ -43,6 +43,7 @@ type layerVolume struct {
 	active    atomic.Pointer[extent.Active]
 	sealed    atomic.Pointer[extent.Sealed]
 	hostBytes atomic.Int64
+	payload   atomic.Int64 // hostBytes without discards and zeroing
 	expected  atomic.Int64 // pack bytes that the tags predict; includes overwritten data until the map is sealed
 }
 
@@ -151,16 +152,18 @@ func mergeLayers(run []*layer) *layer {
 	list := make([]*layerVolume, width)
 	for number := range list {
 		merged := new(extent.Sealed)
-		var host int64
+		var host, payload int64
 		for _, l := range run {
 			if v := l.volume(uint32(number)); v != nil {
 				merged = extent.Merge(v.sealed.Load(), merged)
 				host += v.hostBytes.Load()
+				payload += v.payload.Load()
 			}
 		}
 		v := new(layerVolume)
 		m.large += v.seal(merged)
 		v.hostBytes.Store(host)
+		v.payload.Store(payload)
 		list[number] = v
 	}
 	m.volumes.Store(&list)

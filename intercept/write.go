@@ -184,13 +184,15 @@ func (w *writer) await(v *Volume) error {
 func insert(l *layer, number uint32, recs []wal.Record, tags []classify.Tag) {
 	v := l.writable(number)
 	m := v.active.Load()
-	var host, expected int64
+	var host, payload, expected int64
 	for i := range recs {
 		r := &recs[i]
 		m.Insert(extent.Entry{Pos: r.Pos, Payload: uint32(len(r.Payload)), Tag: uint32(tags[i])}, r.Off, r.Len)
 		host, expected = host+r.Len, expected+tags[i].Estimate(r.Len)
+		payload += int64(len(r.Payload))
 	}
 	v.hostBytes.Add(host)
+	v.payload.Add(payload)
 	v.expected.Add(expected)
 }
 

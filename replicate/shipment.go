@@ -253,6 +253,7 @@ func (s *Shipper) committed(number uint64) error {
 	s.indexer.committed()
 	s.mu.Lock()
 	s.mu.status.add(h.commit, number)
+	s.mu.status.DataBytes += committedData(h.epoch, h.commit)
 	s.mu.status.addEncodings(h.encodings)
 	s.mu.status.addScrambled(h.scrambled)
 	s.mu.shown = nil

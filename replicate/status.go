@@ -32,6 +32,7 @@ type Status struct {
 	HeadSealed time.Time       `json:"head_sealed"` // when the head's epoch was sealed
 	Commits    uint64          `json:"commits"`     // by this process
 	PackBytes  uint64          `json:"pack_bytes"`  // of these commits
+	DataBytes  uint64          `json:"data_bytes"`  // of these commits; see committedData
 
 	WentBack  *Rollback `json:"went_back,omitempty"` // the last rollback of the cluster that this process saw
 	Remaining *Head     `json:"-"`                   // the cluster's head from a rollback until the next commit; otherwise nil

@@ -166,7 +166,7 @@ type Wire struct {
 	SavedBytes    int64  `json:"saved_bytes" doc:"committed_bytes less sent_bytes"`
 	Epochs        uint64 `json:"epochs" doc:"epochs committed since the start"`
 
-	CommittedBytes uint64 `json:"committed_bytes,omitempty" doc:"bytes that hosts wrote in those epochs, for which pack_bytes were sent"`
+	CommittedBytes uint64 `json:"committed_bytes,omitempty" doc:"data for which pack_bytes were sent, without discards and zeroing"`
 }
 
 // MovedAction is the advice for a group that was cut over.

@@ -13,6 +13,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// zeroClass includes discards, so its bytes do not count as savings.
+const zeroClass = "ZeroBlock"
+
 func (s *Site) volumesPage() *page {
 	return &page{path: "/volumes", file: "volumes.html", nav: "volumes", role: RoleViewer,
 		open: func(_ context.Context, v *visit) error {
@@ -81,7 +84,7 @@ type volumeView struct {
 	volumeRow
 	Group    groupView
 	Wire     uint64 // bytes in packs
-	Packaged uint64 // bytes of the volume that those packs stand for
+	Packaged uint64 // bytes of changed data that those packs stand for
 	Sessions []api.Session
 	Disks    []api.Disk
 	Map      changeMap
@@ -109,7 +112,9 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	for _, c := range x.Chunks {
 		view.Wire += c.WireBytes
-		view.Packaged += c.Bytes
+		if c.Class != zeroClass {
+			view.Packaged += c.Bytes
+		}
 	}
 	for _, s := range v.site.opt.Source.Sessions() {
 		if of, _, _ := strings.Cut(s.Volume, "@"); of == x.Name {

@@ -124,7 +124,9 @@ func PriceFixed(ctx context.Context, changes []VolumeChange) (e trace.Epoch, err
 	for i := range changes {
 		c, done := &changes[i], int64(0) // content before done has been counted
 		for _, x := range c.Extents {
-			e.Host += blockCeil(x.Off+x.Len) - blockFloor(x.Off)
+			if !x.Zero {
+				e.Host += blockCeil(x.Off+x.Len) - blockFloor(x.Off)
+			}
 			for off := max(done, x.Off/windowBytes*windowBytes); off < x.Off+x.Len; off += windowBytes {
 				if err := ctx.Err(); err != nil {
 					return e, err

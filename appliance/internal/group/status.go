@@ -86,8 +86,9 @@ func (s *groupStatus) describeReplication() api.Group {
 	}
 	out.Wire.SentBytes, out.Wire.ReceivedBytes = s.group.Home.Traffic.Sent.Load(), s.group.Home.Traffic.Received.Load()
 	out.Wire.PackBytes, out.Wire.Epochs = st.PackBytes, st.Commits
+	out.Wire.CommittedBytes = st.DataBytes
+	out.Wire.SavedBytes = int64(st.DataBytes) - int64(out.Wire.SentBytes)
 	totals := s.group.Shipper.Stages().Totals
-	out.Wire.CommittedBytes, out.Wire.SavedBytes = uint64(totals.HostBytes), totals.HostBytes-int64(out.Wire.SentBytes)
 	out.Stages, out.PackagingCPU = describeStages(totals), totals.CPU.Seconds()
 	out.ObjectiveSeconds, out.Limit = s.group.Home.Objective().Seconds(), s.group.limiter.describe()
 	if l.Behind && !s.group.Purged() { // the advice about the link would be wrong

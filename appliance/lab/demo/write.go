@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/lab/demo/trace"
+	"github.com/weirstor/weir/intercept/leaf"
 )
 
 const (
@@ -123,7 +124,9 @@ func (d *demo) follow(ctx context.Context, s Step) error {
 func (s *Step) count(batch []write) {
 	s.Writes += len(batch)
 	for _, w := range batch {
-		s.HostBytes += uint64(len(w.data))
+		if !leaf.IsZero(w.data) { // zeroing must not count as a saving
+			s.HostBytes += uint64(len(w.data))
+		}
 	}
 }
 

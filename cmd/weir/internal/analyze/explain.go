@@ -105,7 +105,8 @@ func showExplanation(p *output.Printer, e api.Explanation) {
 		if x.Name != "" {
 			name = " (" + x.Name + ")"
 		}
-		p.Line("\nepoch that ends at %d%s: hosts wrote %s, packs %s", x.Point.End, name, output.Size(x.HostBytes), output.Size(x.WireBytes))
+		p.Line("\nepoch that ends at %d%s: hosts wrote or discarded %s, packs %s",
+			x.Point.End, name, output.Size(x.HostBytes), output.Size(x.WireBytes))
 		if len(x.Chunks) > 0 {
 			render.Chunks(p, x.Chunks)
 		}
