@@ -147,6 +147,20 @@ func (f *osFile) Size() (int64, error) {
 	return f.Seek(0, io.SeekEnd) // a block device; seeking is safe because all other I/O is positioned
 }
 
+// writeBytesMax limits the system calls of WriteAt. Linux caches a write in folios of up to its own size, and ext4 visits every block
+// of a folio whenever one of them is overwritten or written back.
+const writeBytesMax = 64 << 10
+
+func (f *osFile) WriteAt(p []byte, off int64) (done int, err error) {
+	for done < len(p) && err == nil {
+		at := off + int64(done)
+		n := min(len(p)-done, int(writeBytesMax-at%writeBytesMax))
+		n, err = f.File.WriteAt(p[done:done+n], at)
+		done += n
+	}
+	return done, err
+}
+
 func (f *osFile) ReadvAt(bufs [][]byte, off int64) error {
 	return f.vector(unix.SYS_PREADV, "preadv", bufs, off)
 }
