@@ -18,6 +18,7 @@ type prefetcher struct {
 	starts []int64       // start offset of each batch of entries, then the end of the last
 	begun  []atomic.Bool // by batch
 	fetch  func(off, end int64)
+	misses vfs.MissDetector
 }
 
 func newPrefetcher(m *extent.Sealed, fetch func(off, end int64)) *prefetcher {
@@ -38,7 +39,7 @@ func newPrefetcher(m *extent.Sealed, fetch func(off, end int64)) *prefetcher {
 
 // read records a read of n bytes at off that started at the clock reading began, and starts readahead if it was slow.
 func (p *prefetcher) read(off int64, n int, began time.Duration) {
-	if p == nil || !vfs.Waited(n, clock()-began) {
+	if p == nil || !p.misses.Missed(n, clock()-began) {
 		return
 	}
 	end := off + int64(n)

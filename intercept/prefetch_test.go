@@ -62,7 +62,7 @@ func (f coldFile) Prefetch(off, n int64) {
 }
 
 func (f coldFile) wait(off int64, n int) {
-	time.Sleep(100 * time.Microsecond)
+	time.Sleep(500 * time.Microsecond)
 	f.of.mu.Lock()
 	defer f.of.mu.Unlock()
 	if f.touch(off, int64(n)) {

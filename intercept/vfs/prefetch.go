@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"io"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,3 +35,17 @@ func (f *osFile) Prefetch(off, n int64) {
 // Waited reports whether a read of n bytes took longer than a page cache hit would. A wrong answer affects only
 // performance.
 func Waited(n int, took time.Duration) bool { return took > 25*time.Microsecond+time.Duration(n) }
+
+// MissDetector decides from the duration of reads when to prefetch. On a busy processor, a cached read is often interrupted for as long
+// as an SSD takes, but seldom two in a row. The zero value is ready for use, and is safe for concurrent use.
+type MissDetector struct{ lastWaited atomic.Bool }
+
+// slowDiskRead is the duration from which one read is enough, because waiting for a second would cost more than needless prefetches.
+const slowDiskRead = 500 * time.Microsecond
+
+// Missed records a read of n bytes, and reports whether the reads seem to miss the page cache.
+func (d *MissDetector) Missed(n int, took time.Duration) bool {
+	waited := Waited(n, took)
+	repeated := d.lastWaited.Swap(waited)
+	return waited && (repeated || took >= slowDiskRead)
+}

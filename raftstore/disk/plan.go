@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/classify"
 	"github.com/weirstor/weir/intercept/leaf"
@@ -65,6 +66,8 @@ type comparison struct {
 	was, is  [stepBlocks]BlockInfo
 	waiting  []differing // found, but not yet compared with the disk
 	dense    bool        // the disk has allocated zeroes, so asking for holes is pointless
+	cold     int         // number of further runs to prefetch, because a read has waited for the disk
+	misses   vfs.MissDetector
 }
 
 // add queues blocks for comparison. Calls must be in ascending order.
@@ -120,14 +123,15 @@ type differing struct {
 	was, is []BlockInfo
 }
 
-// enqueue queues d for comparison with the disk. A short run is prefetched, and waits in the queue while the disk
-// reads it.
+// enqueue queues d for comparison with the disk. Ingestion has usually left its blocks in the page cache. Otherwise a short run is
+// prefetched, and waits in the queue while the disk reads it.
 func (c *comparison) enqueue(d differing) error {
 	n := int64(len(d.is)) * leaf.BlockSize
-	if n >= holeBytesMin {
+	if n >= holeBytesMin || c.cold == 0 {
 		c.waiting = append(c.waiting, d)
 		return c.catchUp(0)
 	}
+	c.cold--
 	c.k.backing.prefetch(int64(d.first)*leaf.BlockSize, n)
 	c.waiting = append(c.waiting, differing{d.first, slices.Clone(d.was), slices.Clone(d.is)})
 	return c.catchUp(vfs.PrefetchCount)
@@ -162,8 +166,12 @@ func writeRunLength(was, is []BlockInfo) int {
 func (c *comparison) compare(first uint64, was, is []BlockInfo) error {
 	b, done := withBuffer(int64(len(is)) * leaf.BlockSize)
 	defer done()
+	began := time.Now()
 	if err := c.read(b, int64(first)*leaf.BlockSize, was); err != nil {
 		return err
+	}
+	if c.misses.Missed(len(b), time.Since(began)) {
+		c.cold = 2 * vfs.PrefetchCount
 	}
 	before := c.priority()
 	size := int64(0)
