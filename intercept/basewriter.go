@@ -58,7 +58,7 @@ var stepPool = sync.Pool{New: func() any { return new(stepScratch) }}
 // true if replication will later read l's data from the base.
 func (d *baseWriter) begin(l *layer, saves, awaited bool) {
 	d.stepScratch, d.work, d.done = stepPool.Get().(*stepScratch), 1, 0
-	d.pacer.begin()
+	d.pacer.begin(l.len())
 	d.evictor = cacheEvictor{on: l.large >= evictLayerBytesMin && !awaited}
 	for i := range l.after.volumes {
 		for e := range l.sealed(l.after.volumes[i].Number).All() {

@@ -92,6 +92,36 @@ func TestSyncsPerEpoch(t *testing.T) {
 	})
 }
 
+// Epochs of small writes are batched whatever their size, so that a hot page reaches the base once. Large writes do not wait.
+func TestBatchOfLargeEpochs(t *testing.T) {
+	for writeBytes, waits := range map[int]bool{8 << 10: true, 128 << 10: false} {
+		synctest.Test(t, func(t *testing.T) {
+			g, err := Create(scenarioDir, Options{FS: vfstest.NewMem(1), LogBudget: 64 * mib, SegmentBytes: mib, EpochInterval: time.Second,
+				Cached: func(ident.VolumeID) bool { return true }, foreground: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer closeGroup(t, g)
+			v := mustCreateVolume(t, g, "v", mib)
+			commit(t, g, next(t, g))
+			for range batchBytesMax / writeBytes {
+				mustWrite(t, v, 0, fill(1, writeBytes))
+			}
+			e := next(t, g)
+			mustWrite(t, v, 0, fill(2, 512))
+			commit(t, g, e)
+			synctest.Wait()
+			destaged := func() bool { return ident.Seq(g.ledger.baseEnd.Load()) == e.End() }
+			if destaged() == waits {
+				t.Errorf("writes of %d bytes: destaged at once is %v", writeBytes, destaged())
+			}
+			if time.Sleep(batchEpochs * time.Second); !destaged() {
+				t.Errorf("writes of %d bytes are still waiting", writeBytes)
+			}
+		})
+	}
+}
+
 // A batch does not wait for a commit that never comes.
 func TestBatchEndsWithoutCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -334,8 +334,12 @@ func (d *destager) busy() bool { return !d.foreground && d.pace.sample(d.log.Log
 func (d *destager) hasSlack() bool {
 	next := d.stacks.current.Load().layers[1]
 	due := next.complete.Load() && (next.end <= d.ledger.committedEnd() || !d.ledger.replicating.Load())
+	limit := slackTimeMax
+	if due && d.burst.waiters.Load() == 0 && d.batchable(next) { // it waits for the next batch anyway
+		due, limit = false, d.batchTime
+	}
 	used, budget := d.log.Used()
-	return !due && used < budget/4 && time.Since(d.began) < slackTimeMax && !d.closing()
+	return !due && used < budget/4 && time.Since(d.began) < limit && !d.closing()
 }
 
 // progress records the completed fraction of the layer, and blocks while destaging should yield.

@@ -17,6 +17,10 @@ const (
 	// them up.
 	trickleBytes = 2 * runBytesMin
 	trickleSteps = 2 // steps per writeback of leaves; their leaves take one or two pages of the table
+
+	// trickleRunsMax is the most runs that a layer can trickle in those amounts before the next one is due. A layer with more runs
+	// submits a multiple, because each writeback waits for the disk.
+	trickleRunsMax = 2048
 )
 
 // writebackPacer limits how much of the baseWriter's dirty data is submitted to the disk at once, because a host's flush has to
@@ -28,20 +32,26 @@ type writebackPacer struct {
 	disk *fair.User
 
 	stride   fair.SyncSizer
+	scale    int   // factor for trickleBytes and trickleSteps
 	trickles bool  // the current step is trickled
 	bytes    int64 // bytes not submitted yet; a short run counts as runBytesMin
 	steps    int   // steps whose leaves are not submitted yet
 }
 
-// begin resets the pacer for a new layer.
-func (o *writebackPacer) begin() { o.trickles, o.bytes, o.steps = false, 0, 0 }
+// begin resets the pacer for a new layer with the given number of runs.
+func (o *writebackPacer) begin(runs int) {
+	o.scale = 1 + runs/trickleRunsMax
+	o.trickles = false
+	o.bytes, o.steps = 0, 0
+}
 
 // beginStep decides whether to trickle the next step, given whether destaging has time to spare.
 func (o *writebackPacer) beginStep(leisure bool) { o.trickles = leisure && o.disk.Flushing() }
 
 // wrote is called after a run of n bytes was written to b.
 func (o *writebackPacer) wrote(b *base, n int) error {
-	if o.bytes += max(int64(n), runBytesMin); !o.trickles || o.bytes < trickleBytes {
+	o.bytes += max(int64(n), runBytesMin)
+	if !o.trickles || o.bytes < int64(o.scale)*trickleBytes {
 		return nil
 	}
 	o.bytes = 0
@@ -50,7 +60,8 @@ func (o *writebackPacer) wrote(b *base, n int) error {
 
 // stored is called after the leaves of a step were stored.
 func (o *writebackPacer) stored(b *base) error {
-	if o.steps++; !o.trickles || o.steps < trickleSteps {
+	o.steps++
+	if !o.trickles || o.steps < o.scale*trickleSteps {
 		return nil
 	}
 	o.steps = 0
