@@ -172,6 +172,7 @@ func (c *conn) ended(l *lane, err error) {
 // receive blocks until more bytes arrive and appends them to the window, which must have free space.
 func (c *conn) receive(l *lane) error {
 	l.compact()
+	l.yieldIfDue()
 	for {
 		closing := c.closing.Load()
 		if closing && c.late >= drainBytesMax {

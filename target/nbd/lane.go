@@ -2,15 +2,17 @@ package nbd
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/weirstor/weir/target"
 )
 
 const (
 	windowBytes     = 1<<20 + 64<<10 // receive window: a write of 1 MiB, its header, and requests beside it
-	receiveBytes    = 256 << 10      // bytes per receive; small enough to still be in the CPU cache when served
+	receiveBytes    = 260 << 10      // 256 KiB of writes with their headers; small enough to still be in the CPU cache when served
 	largeWrite      = 64 << 10       // writes with at least this much payload are received one at a time
 	parkedBytes     = 4 << 10        // receive window of an idle connection
 	outBytes        = 256 << 10      // replies of one pass, with the data of small reads
@@ -35,6 +37,8 @@ type lane struct {
 	tally requestCounts
 
 	grant grant // budget to release when the lane ends; guarded by conn.role
+
+	yielded int64 // now() at which the goroutine last passed through the scheduler
 
 	entered int64  // when the device call in progress began
 	done    []byte // out as of entered: complete replies, which a new leader would send
@@ -102,6 +106,18 @@ func (l *lane) unpark() {
 	l.end = copy(l.window[:], l.in[l.pos:l.end])
 	l.pos = 0
 	l.in, l.out = l.window[:], l.replies[:0]
+}
+
+// yieldEvery is well below the time slice of Go's scheduler, which is 10 ms.
+const yieldEvery = 4 * time.Millisecond
+
+// yieldIfDue starts a new time slice. A leader blocks only in system calls, so the runtime takes it for a goroutine that never yields.
+// After each time slice, the runtime's monitor would take its processor away, and then poll every 20 µs for milliseconds.
+func (l *lane) yieldIfDue() {
+	if t := now(); t-l.yielded >= int64(yieldEvery) {
+		l.yielded = t
+		runtime.Gosched()
+	}
 }
 
 // pending reports whether there is anything to execute.
