@@ -7,8 +7,9 @@ import (
 // Reader looks up slots in a snapshot of the index taken when the Reader was created. It is not safe for concurrent
 // use. Close it promptly, because it prevents Pebble from reclaiming the data that it can see.
 type Reader struct {
-	it  iterator
-	key []byte
+	it     iterator
+	key    []byte
+	recent *recentLookups // nil unless KeepRecent was called
 }
 
 // NewReader returns a Reader of what was committed before the call.
@@ -22,6 +23,10 @@ func (d *DB) NewReader() (*Reader, error) {
 
 // Close releases the Reader.
 func (r *Reader) Close() error {
+	if r.recent != nil {
+		r.recent.release()
+		r.recent = nil
+	}
 	if err := r.it.Close(); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}
@@ -31,6 +36,21 @@ func (r *Reader) Close() error {
 // Lookup sets s to the slot's state at point number, and returns the number of the point that wrote that state. If no
 // point did, it zeroes s and returns 0.
 func (r *Reader) Lookup(volume uint32, slot, number uint64, s *Slot) (uint64, error) {
+	if r.recent == nil {
+		return r.seek(volume, slot, number, s)
+	}
+	key := lookupKey{volume: volume, slot: slot, number: number}
+	if written, ok := r.recent.get(key, s); ok {
+		return written, nil
+	}
+	written, err := r.seek(volume, slot, number, s)
+	if err == nil {
+		r.recent.put(key, written, s)
+	}
+	return written, err
+}
+
+func (r *Reader) seek(volume uint32, slot, number uint64, s *Slot) (uint64, error) {
 	r.key = appendSlotKey(r.key[:0], volume, slot, number)
 	if !r.it.SeekPrefixGE(r.key) {
 		*s = Slot{}

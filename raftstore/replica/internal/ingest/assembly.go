@@ -44,6 +44,7 @@ type assembly struct {
 	lost       lostBlocks
 	lane       group.Lane
 	changes    int64       // total size of the chunks so far
+	announced  int64       // the part of changes that was known when the lane was chosen
 	pool       *workerPool // nil in the small lane
 	fast       bool        // frames get light compression
 	outOfSpace bool        // the previous attempt failed because the disk was full
@@ -183,7 +184,8 @@ func (a *assembly) emit(c codec.Chunk) error {
 	if c.Unchanged {
 		return nil
 	}
-	if a.changes += c.Len; a.lane == group.Small && a.changes > SmallChangeBytes {
+	a.changes += c.Len
+	if a.lane == group.Small && a.changes-a.announced > SmallChangeBytes {
 		return errLarge
 	}
 	v.touched.add(c.Off, c.Len)

@@ -120,8 +120,8 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	for _, ref := range e.Commit.Packs {
 		wire += int64(ref.Size)
 	}
-	changed, scattered := workOf(e.Commit)
-	if changed > SmallChangeBytes && t.lane == group.Small {
+	estimate := workOf(e.Commit)
+	if estimate.changed > SmallChangeBytes && t.lane == group.Small {
 		return nil, errLarge
 	}
 	var buf []byte
@@ -137,7 +137,8 @@ func (in *ingester) decode(ctx context.Context, g *group.Group, t *turn, e group
 	if err != nil {
 		return nil, err
 	}
-	work := max(wire, scattered)
+	a.announced = estimate.blocks
+	work := max(wire, estimate.scattered)
 	a.fast = work >= cmp.Or(in.opt.FastWireBytes, fastWireBytes) || work >= lagWireBytes && g.Lagging()
 	a.outOfSpace = g.OutOfSpace()
 	left := e.Commit.Packs

@@ -6,20 +6,27 @@ import (
 	"github.com/weirstor/weir/replicate/chain"
 )
 
-// workOf estimates the work of a point from the statistics in its commit, because small wire packs can change many blocks. The
-// results are in bytes, and only choose a lane and a compression. changed counts the bytes that differ from the base point.
-// scattered counts the whole blocks with such bytes, and is 0 unless their runs are shorter than a slot on average.
-func workOf(c *chain.Commit) (changed, scattered int64) {
+// pointWork is the estimated work of a point, in bytes. It only chooses a lane and a compression.
+type pointWork struct {
+	changed   int64 // bytes that differ from the base point
+	blocks    int64 // whole blocks with such bytes
+	scattered int64 // blocks, if their runs are shorter than a slot on average; otherwise 0
+}
+
+// workOf estimates the work of a point from the statistics in its commit, because small wire packs can change many blocks.
+func workOf(c *chain.Commit) (w pointWork) {
 	var runs int64
 	for i := range c.Volumes {
 		for class, n := range c.Volumes[i].Counts {
 			if classify.Class(class) != classify.ZeroBlock {
-				changed, scattered, runs = changed+int64(n.ShareBytes), scattered+int64(n.HostBytes), runs+int64(n.Chunks)
+				w.changed += int64(n.ShareBytes)
+				w.blocks += int64(n.HostBytes)
+				runs += int64(n.Chunks)
 			}
 		}
 	}
-	if scattered/index.SlotBytes >= runs {
-		scattered = 0
+	if w.blocks/index.SlotBytes < runs {
+		w.scattered = w.blocks
 	}
-	return changed, scattered
+	return w
 }

@@ -13,8 +13,8 @@ func TestWorkOf(t *testing.T) {
 		data, zero := &c.Volumes[0].Counts[classify.SmallData], &c.Volumes[0].Counts[classify.ZeroBlock]
 		data.HostBytes, data.ShareBytes, data.Chunks = 32<<20, 1<<16, runs
 		zero.HostBytes, zero.ShareBytes, zero.Chunks = 1<<40, 1<<40, 1
-		if changed, scattered := workOf(c); changed != 1<<16 || scattered != want {
-			t.Errorf("%d runs: %d bytes changed and %d scattered, want %d and %d", runs, changed, scattered, 1<<16, want)
+		if got := workOf(c); got != (pointWork{changed: 1 << 16, blocks: 32 << 20, scattered: want}) {
+			t.Errorf("%d runs: %+v, want %d scattered", runs, got, want)
 		}
 	}
 }

@@ -107,14 +107,12 @@ func (c *content) ReadAt(p []byte, off int64) error {
 }
 
 func (c *content) Blocks(first uint64, out []disk.BlockInfo) error {
-	b := make([]index.Block, len(out))
-	if err := c.view.Blocks(first, b); err != nil {
-		return err
-	}
-	for i := range b {
-		out[i] = disk.BlockInfo{Leaf: b[i].Leaf, Class: b[i].Class}
-	}
-	return nil
+	return c.view.EachSlot(first, uint64(len(out)), func(blocks []index.Block) {
+		for i := range blocks {
+			out[i] = disk.BlockInfo{Leaf: blocks[i].Leaf, Class: blocks[i].Class}
+		}
+		out = out[len(blocks):]
+	})
 }
 
 // successor implements disk.SuccessorFunc.

@@ -198,6 +198,7 @@ func (w *View) readInSlot(r *index.Reader, p []byte, off int64, local bool) erro
 // Prefetch hints that the n bytes at off will be read. It ignores errors, which the read will report.
 func (w *View) Prefetch(off, n int64) {
 	_ = w.withReader(true, func(r *index.Reader) error {
+		r.KeepRecent() // the read looks the same slots up
 		var s index.Slot
 		for end := off + n; off < end; off += n {
 			slot, at := uint64(off/index.SlotBytes), off%index.SlotBytes
@@ -278,9 +279,12 @@ func (s *Store) readRun(slot *index.Slot, p []byte, at int, framed bool) int {
 
 // Blocks sets out[i] to the entry of block first+i.
 func (w *View) Blocks(first uint64, out []index.Block) error {
-	return w.withReader(true, func(r *index.Reader) error {
-		return w.Slots(r, first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
-	})
+	return w.EachSlot(first, uint64(len(out)), func(blocks []index.Block) { out = out[copy(out, blocks):] })
+}
+
+// EachSlot is Slots with the View's own reader.
+func (w *View) EachSlot(first, n uint64, f func([]index.Block)) error {
+	return w.withReader(true, func(r *index.Reader) error { return w.Slots(r, first, n, f) })
 }
 
 // Slots calls f with the entries of n blocks starting at first, one slot at a time.
