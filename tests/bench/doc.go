@@ -20,6 +20,7 @@
 //	sustained   bursts of a minute with replication on: the rates at start and end, and CPU and disk utilization
 //	scattered   changes all over a full volume until the standby disk shows them, with and without the page cache
 //	scattered-load  the same changes without a pause: processor time against nbdkit file, rate against plain writes
+//	small-edits  edits of 16 bytes in random pages of 1 and 10 GiB, up to the standby disk, against the newest release
 //	point-read  reads of a recent snapshot and of its clone, against nbdkit file on the standby disk
 //	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file and QEMU with a mirror: transactions per second, and the lag over time
 //	databases   sysbench on PostgreSQL and MariaDB on a volume: bytes against zstd on the same writes, processor time and lag
