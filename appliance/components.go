@@ -118,7 +118,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 	s.migrations = migration.New(groups)
 	s.failbackService = restore.NewFailbackService(groups)
 	nodeGate := gate.New("") // at a provider node, all groups share one gate
-	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, nodeGate)
+	s.failovers = failover.New(p, failover.ClusterOf(c), s.clones, s.frontends, nodeGate)
 	s.plans = plans.New(p, plans.ClusterOf(c), s.clones, s.failovers, s.machines, nodeGate)
 	s.plans.MissingRule = s.frontends.MissingHypervisorRule
 	s.planMover = migration.NewPlanMover(s.migrations, s.frontends)

@@ -300,7 +300,6 @@ func (s *System) open(l restartState) error {
 	}
 	s.machines.Start()
 	s.retirements.Start()
-	s.failovers.Attachable = s.frontends.AttachableAt
 	s.failovers.Watch()
 	s.plans.Start()
 	s.proc.Closers.Every("copy of the cluster's settings", cluster.PollInterval, s.clusterSettings.Sync)

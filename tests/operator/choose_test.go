@@ -227,6 +227,7 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 		{when(migrating, 5, 1), abortMigration(gw, group)},
 		{when(lost, 2, 6), failover(full, c.percent(90), missing)},
 		{1, failoverGateway(gw)},
+		{when(idle, 12, 3), serve(s, at, other)},
 		{when(lost, 8, 4), grantGroup(full, other)},
 		{when(idle, 30, 4), decide(other, prefer(c, []string{group}, groupNames), restore)},
 		{when(idle, 6, 1), decide(gw, group, api.GroupAct{Act: api.ActRestore, Disks: c.disksOf(plan)})},

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path"
@@ -9,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/guide"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
 )
@@ -42,8 +45,8 @@ func TestServe(t *testing.T) {
 	}
 	s.shows(s.p1, "machine show gw1-main", "weir failback gw1/main")
 	s.refused(s.p1, "failover ds --force", "already served")
-	s.weir(s.p1, "status")
-	s.weir(s.gw2, "status")
+	s.has(s.weir(s.p1, "status"), "weir failback gw1/main")
+	s.shows(s.gw2, "status", "(gateway): ok")
 	s.gw1 = s.start(s.gw1.Spec)
 	s.shows(s.gw1, "status", "weir failback gw1/main")
 }
@@ -58,7 +61,9 @@ func TestServeAfterPlainFailover(t *testing.T) {
 	s.shows(s.p1, "status", "weir failover gw1 --serve")
 	s.has(s.weir(s.p1, "failover gw1"), "weir failover gw1/main --serve")
 	s.run("qemu-io", "-f", "raw", s.path("standby/ds.img"), "-c", "write -P 2 0 1M")
-	s.weir(s.p1, "failover gw1 --serve")
+	page := guide.Follow(t, t.Context(), s.binary, "../runbooks/site-lost.md", "Serve attached volumes")
+	page.On("p1", s.p1.Data)
+	page.Run("weir failover gw1 --serve")
 	s.holds(s.uri(s.gw2, "ds"), 2)
 	s.weir(s.gw2, "verify ds")
 
@@ -69,6 +74,35 @@ func TestServeAfterPlainFailover(t *testing.T) {
 	s.shows(s.p1, "failover gw1/main --serve --gateway gw3 --dry-run", "gateway gw3 would serve gw1/main")
 	_, uris := s.serve("--gateway", "gw3")
 	s.holds(uris["ds"], 3)
+}
+
+// A host's flush in mode sync does not wait for the comparison of the disks, which a bandwidth limit holds up here.
+//
+//weir:extra
+func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
+	s := newSites(t)
+	s.joinSite()
+	s.weir(s.gw1, "group mode sync")
+	s.weir(s.gw1, "group limit 128kbit")
+	s.write(s.gw1, "ds", 2)
+	s.loseHome()
+	s.weir(s.p1, "failover gw1")
+	noise := make([]byte, 8<<20)
+	_, _ = rand.Read(noise)
+	s.must(os.WriteFile(s.path("standby/ds.img"), noise, 0o600))
+	s.has(s.weir(s.p1, "failover gw1 --serve"), "mode sync is degraded", "weir group show gw1-main")
+	s.weir(s.gw2, "group show gw1-main")
+	s.run("qemu-io", "-f", "raw", s.uri(s.gw2, "ds"), "-c", "write -P 3 0 1M", "-c", "flush")
+	s.shows(s.gw2, "status", "flushes are acknowledged before they are committed")
+
+	s.weir(s.gw2, "group limit unlimited gw1-main")
+	testenv.Until(t, "flushes wait without a limit again", func() bool {
+		s.write(s.gw2, "ds", 4)
+		st, err := s.gw2.Client.Status(t.Context())
+		s.must(err)
+		g, _ := st.Group("gw1-main")
+		return g.Mode.Mode == api.ModeSync && !g.Mode.Degraded && g.Mode.DegradeAfter == 0
+	})
 }
 
 // An earlier point has the identifiers of the volume, although volumes have been enlarged, created and deleted since.
@@ -240,6 +274,7 @@ func TestServeSurvivesKills(t *testing.T) {
 	}
 }
 
+//weir:extra
 func TestRestoreTakesVolumesAndGroups(t *testing.T) {
 	s := newSites(t)
 	s.weir(s.gw1, "volume create logs 4M")

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config/bandwidth"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -185,15 +186,40 @@ type SyncMode struct {
 // ApplyMode applies the stored replication mode to the write path.
 func (g *Group) ApplyMode() {
 	if m := g.Record.Get().Sync; m != nil {
-		after := m.DegradeAfter
-		if m.On && g.Shared.renewals.Invalid() != nil {
-			after = cmp.Or(after, cluster.UncertifiedWait)
-		}
-		g.Path.SetSync(intercept.SyncMode{On: m.On, DegradeAfter: after})
+		g.Path.SetSync(g.effectiveMode(*m))
 		if m.On && !bool(g.Proc.Config.Replication) {
 			g.Home.degraded(true, "replication is off")
 		}
 	}
+}
+
+// RefreshMode calls ApplyMode if its result would differ from the mode in force.
+func (g *Group) RefreshMode() {
+	if m := g.Record.Get().Sync; m != nil && g.effectiveMode(*m) != g.Path.SyncStatus().SyncMode {
+		g.ApplyMode()
+	}
+}
+
+// servedWait limits the wait of a flush while the standby site catches up after a failover.
+const servedWait = 5 * time.Second
+
+// effectiveMode limits the wait for commits that are known to take long. A group that is served on standby disks commits nothing
+// until it has read them, and its hosts must not hang for those hours, nor for the backlog that follows.
+func (g *Group) effectiveMode(m SyncMode) intercept.SyncMode {
+	mode := intercept.SyncMode{On: m.On, DegradeAfter: m.DegradeAfter}
+	if !m.On || m.DegradeAfter != 0 {
+		return mode
+	}
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	record, now := g.Record.Get(), g.Path.SyncStatus()
+	comparing := record.Act == ActOverwrite && len(record.Disks) > 0
+	catchingUp := now.Degraded && now.DegradeAfter == servedWait
+	if g.Shared.renewals.Invalid() != nil {
+		mode.DegradeAfter = cluster.UncertifiedWait
+	} else if describe.Served(seen) && (comparing || catchingUp) {
+		mode.DegradeAfter = servedWait
+	}
+	return mode
 }
 
 // degraded publishes an event when synchronous mode stops or starts being honored.

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/describe"
 )
 
 // checkFailback reports the result of the home gateway's dry run. A failover would still work, so the machine's state stays as it is.
@@ -12,5 +13,14 @@ func (j *judgement) checkFailback() {
 	if cause, advice, _ := strings.Cut(j.record.GetHome().GetFailbackObstacle(), "\n"); cause != "" && !j.out.Away && expected {
 		j.add(finding{effect: effect{severity: api.SeverityWarning}, rule: api.RuleMachine, stopsPlan: true, action: advice,
 			text: j.subject() + " cannot fail back to gateway " + j.record.GetHome().GetGateway() + ": " + cause})
+	}
+}
+
+// checkServed reminds of a group that is away from its home, although it is protected and so raises no alert.
+func (j *judgement) checkServed() {
+	if describe.Served(j.Cluster) && j.Group.Elsewhere == nil && j.Operation.Name == "" {
+		j.report(effect{severity: api.SeverityNotice}, api.RuleMachine,
+			"gateway "+j.Cluster.GetGatewayName()+" serves group "+describe.HomeName(j.Cluster)+" at the standby site",
+			api.Step("to bring it home, run on "+j.out.Live.Where(), j.recoveryCommand("failback")))
 	}
 }

@@ -35,6 +35,7 @@ func Machine(f Facts) Verdict {
 	j.checkRefusedDeletion()
 	j.checkRounds()
 	j.checkFailback()
+	j.checkServed()
 	j.checkSuspect()
 	j.checkPlan()
 	j.checkEvidence()

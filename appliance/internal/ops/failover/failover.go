@@ -36,17 +36,21 @@ type Coordinator struct {
 	proc    *daemon.Process
 	cluster Cluster
 	clones  Clones
+	rules   AccessRules
 	gate    *gate.Gate // shared by all groups
 	space   func(path string) reserve.Space
 	served  servedCache
+}
 
-	// Attachable reports whether the access rules of a volume admit any host at a gateway's addresses. It is set before the first request.
-	Attachable func(group, volume ident.UUID, at api.Addresses) bool
+// AccessRules is the node's copy of the access rules of volumes.
+type AccessRules interface {
+	// AttachableAt reports whether the rules of a volume admit any host at a gateway's addresses.
+	AttachableAt(group, volume ident.UUID, at api.Addresses) bool
 }
 
 // New returns the failover service of a provider node.
-func New(p *daemon.Process, c Cluster, clones Clones, operations *gate.Gate) *Coordinator {
-	return &Coordinator{proc: p, cluster: c, clones: clones, gate: operations, space: reserve.Measure}
+func New(p *daemon.Process, c Cluster, clones Clones, rules AccessRules, operations *gate.Gate) *Coordinator {
+	return &Coordinator{proc: p, cluster: c, clones: clones, rules: rules, gate: operations, space: reserve.Measure}
 }
 
 // failover is one attempt to fail a group over to its standby disks. Every step can be repeated, so the next attempt finishes an

@@ -62,7 +62,7 @@ func scenario(t *testing.T, name string, test func(*fakeSite)) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &fakeSite{t: t, dir: t.TempDir(), leader: "p1", served: map[string]*api.MigrationClone{}, filling: map[string]func() error{}, before: map[string]func() error{}}
 			s.Coordinator = New(&daemon.Process{Role: api.RoleProvider, CertName: "p1", Config: config.Config{Data: t.TempDir()},
-				Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, s, s, gate.New(""))
+				Log: slog.New(slog.DiscardHandler), Journal: admin.NewJournal()}, s, s, nil, gate.New(""))
 			s.space = func(string) reserve.Space { return reserve.Space{} }
 			s.shop = s.addGroup("shop", "db", "log")
 			test(s)

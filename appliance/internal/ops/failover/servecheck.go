@@ -210,7 +210,7 @@ func (v *serving) askForOffer(ctx context.Context, gateway string, in serveorder
 		return offer, err
 	}
 	for _, volume := range v.group.GetVolumes() {
-		if !v.coordinator.Attachable(v.id.UUID, volumeID(volume).UUID, reply.Addresses) {
+		if !v.coordinator.rules.AttachableAt(v.id.UUID, volumeID(volume).UUID, reply.Addresses) {
 			return offer, api.Advise(fmt.Errorf("the access rules of volume %s admit none of its protocols", volume.GetName()),
 				"give it the setting iscsi, or nbd with nbd_tls, as the home gateway has")
 		}

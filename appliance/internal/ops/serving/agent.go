@@ -48,6 +48,13 @@ type Agent struct {
 func (a *Agent) Start() {
 	if a.Proc.Role == api.RoleGateway {
 		a.Proc.Closers.Every("orders to serve groups", daemon.ProgressInterval, a.poll)
+		a.Proc.Closers.Every("modes of served groups", cluster.PollInterval, a.refreshModes)
+	}
+}
+
+func (a *Agent) refreshModes(context.Context) {
+	for _, g := range a.Groups.Serving() {
+		g.RefreshMode()
 	}
 }
 
@@ -130,8 +137,10 @@ func (a *Agent) check(in serveorder.Request) (reply serveorder.Reply, _ error) {
 	var home *group.Home
 	if entry := a.entryOf(in.Group); entry != nil {
 		home = entry.Home
-		if g := entry.Current().Group; g != nil && g.HasWriter() {
-			return reply, api.Advise(fmt.Errorf("hosts are writing to its group %s", entry.Name), "detach them first")
+		if g := entry.Current().Group; g != nil {
+			if err := g.Shared.Access.CheckNoHosts(g.VolumeIDs()...); err != nil {
+				return reply, err
+			}
 		}
 	} else if len(a.Groups.All()) >= config.GroupsMax {
 		return reply, fmt.Errorf("it has %d groups, which is the limit", config.GroupsMax)

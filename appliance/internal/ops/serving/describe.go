@@ -28,6 +28,7 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 	case g.Diverged.Get() != nil:
 		return reply, api.Advise(fmt.Errorf("its group %s is read-only", g.Name), "%s", api.Step("to see why, run on that gateway", "weir events"))
 	}
+	g.RefreshMode()
 	served := &api.Served{Group: g.Name}
 	warn := func(format string, args ...any) {
 		served.Warnings = append(served.Warnings, fmt.Sprintf(format, args...))
@@ -58,8 +59,7 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 		warn("The next recovery point follows when the gateway has read the disks once. To see the progress, %s",
 			there+"weir group show "+shell.Word(g.Name))
 		if status.Mode.Mode == api.ModeSync {
-			warn("Until then, the flushes of hosts wait, because the mode is sync. To let them work at once, %s",
-				there+"weir group mode async "+shell.Word(g.Name))
+			warn("Until then, mode sync is degraded: flushes are acknowledged before the provider has their data.")
 		}
 	}
 	return serveorder.Reply{Served: served}, nil
@@ -91,7 +91,7 @@ func firstAddress() string {
 // abridged keeps of the rules what the instructions for hosts need, because Raft stores the reply.
 func abridged(a api.Access) api.Access {
 	a.Hosts = a.Hosts[:min(len(a.Hosts), 1)]
-	a.Initiators = a.Initiators[:min(len(a.Initiators), 1)]
+	a.Initiators = a.Initiators[:min(len(a.Initiators), 2)] // the instructions name an initiator if it is the only one
 	a.Users = a.Users[:min(len(a.Users), 1)]
 	a.TLS = a.TLS[:min(len(a.TLS), 1)]
 	return a

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // withNames lets weir failover, whose flags fill in, accept the names of plans and volumes.
@@ -52,6 +53,11 @@ func withNames(r *cli.Remote, c *cobra.Command, in *api.FailoverGroupsRequest) *
 		commands := planCommands(st.Plans, names.groups)
 		if len(commands) == 0 {
 			return nil
+		}
+		for i := range commands {
+			if in.At != "" {
+				commands[i] += " --at " + shell.Word(in.At)
+			}
 		}
 		return output.Text(c.OutOrStdout(), func(p *output.Printer) {
 			p.Line("")

@@ -82,6 +82,9 @@ func showStatus(p *output.Printer, s api.Status) {
 		for _, problem := range g.Recovery.Problems {
 			if problem.Severity == api.SeverityNotice { // neither the health nor an alert reports it
 				p.Line("  %s", problem.Text)
+				if g.Attached() && s.Situation == nil {
+					render.Advice(p, "  ", problem.Action)
+				}
 			}
 		}
 	}
