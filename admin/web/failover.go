@@ -103,6 +103,11 @@ func (v *visit) reviewFailover(ctx context.Context, form failoverForm, wanted ap
 			out.Unplanned = append(out.Unplanned, m.Name)
 		}
 	}
+	for _, g := range v.status.Groups {
+		if g.Attached() && g.Awaited() && slices.Contains(wanted.HostNames(), g.Gateway.Name) && !slices.Contains(ids, g.ID) {
+			out.Unplanned = append(out.Unplanned, g.FullName())
+		}
+	}
 	return out, nil
 }
 

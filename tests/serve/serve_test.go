@@ -83,7 +83,7 @@ func TestSyncModeDegradesUntilTheDisksAreCompared(t *testing.T) {
 	s := newSites(t)
 	s.joinSite()
 	s.weir(s.gw1, "group mode sync")
-	s.weir(s.gw1, "group limit 128kbit")
+	s.weir(s.gw1, "group limit 512kbit")
 	s.write(s.gw1, "ds", 2)
 	s.loseHome()
 	s.weir(s.p1, "failover gw1")
@@ -171,6 +171,11 @@ func TestServeOnAnotherComputer(t *testing.T) {
 	s.write(s.gw2, "ds", 3)
 	s.holds(s.path("standby/ds.img"), 3)
 	s.holds(s.path("other/ds.img"), 0)
+
+	s.gw1 = s.start(s.gw1.Spec)
+	s.weir(s.p1, "failback gw1/main")
+	s.weir(s.gw1, "failback gw1/main --yes")
+	s.holds(s.uri(s.gw1, "ds"), 3)
 }
 
 // A plan of volumes needs neither a hypervisor nor a server for clones, and is ready only if a gateway could serve them.
@@ -221,6 +226,11 @@ func TestPlannedMoveServes(t *testing.T) {
 			s.weir(at, "migrate cutover --plan site")
 			s.holds(s.uri(s.gw2, "ds"), 3)
 			s.shows(s.p1, "status", "weir failback --plan site")
+			s.weir(s.p1, "failback --plan site")
+			s.weir(s.gw1, "failback --plan site --yes")
+			s.holds(s.uri(s.gw1, "ds"), 3)
+			s.weir(at, "migrate cutover --plan site")
+			s.holds(s.uri(s.gw2, "ds"), 3)
 		})
 	}
 }

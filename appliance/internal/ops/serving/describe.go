@@ -27,6 +27,8 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 		return serveorder.Reply{Progress: cmp.Or(status.Health.Progress, &api.Progress{What: status.Health.Reason})}, nil
 	case g.Diverged.Get() != nil:
 		return reply, api.Advise(fmt.Errorf("its group %s is read-only", g.Name), "%s", api.Step("to see why, run on that gateway", "weir events"))
+	case entry.Record.Get().Arrival.Restored:
+		return serveorder.Reply{Progress: &api.Progress{What: "loading the access rules from the nodes"}}, nil
 	}
 	g.RefreshMode()
 	served := &api.Served{Group: g.Name}
