@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/gateway"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -164,4 +166,38 @@ func TestVolumesAreClosedWithoutSettings(t *testing.T) {
 		ok(x.g2.frontends.SetAccess(ctx, "web", api.Access{}))
 		ok(x.g2.shared.Access.Check(web.ID().UUID, "web", remote))
 	}
+}
+
+// Nodes that join later get the settings, and a node that has missed a change does not bring the old secret back.
+//
+//weir:extra
+func TestSettingsOfTheNewestNodeCount(t *testing.T) {
+	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+	ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess("the old secret")))
+	g, err := x.g1.groups.Find("shop")
+	ok(nil, err)
+	authority, err := certs.OpenAuthority(filepath.Join(x.dir, "ca"))
+	ok(nil, err)
+	var last *System
+	for _, name := range []string{"n2", "n3"} {
+		c := testConfig(t)
+		c.Certs = filepath.Join(x.dir, name)
+		c.Join = x.node.Addresses().Provider
+		ok(authority.Issue(c.Certs, certs.Node, name, time.Now()))
+		last = start(t, api.RoleProvider, c)
+		defer stop(t, last)
+		testenv.Eventually(t, "the new node has the settings", func() error {
+			_, err := os.Stat(filepath.Join(c.Data, "access", "groups", g.Path.ID().String()))
+			return err
+		})
+	}
+	waitForNodes(t, x.g1, 3)
+	defer stop(t, restartAfter(t, last, func() {
+		ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess("the new secret")))
+		x.handOverShop(x.g1)
+		stop(t, x.g1)
+	}))
+	waitForNodes(t, x.g2, 3)
+	ok(nil, x.restore())
+	checkCHAP(t, x.g2, "web", "the new secret")
 }

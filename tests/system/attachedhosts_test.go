@@ -77,7 +77,7 @@ func TestRevertWaitsForDisconnectedHost(t *testing.T) {
 	}
 }
 
-//weir:full
+//weir:full-only
 func TestPairRemembersAttachedHosts(t *testing.T) {
 	r := newOperationRig(t)
 	if r == nil {

@@ -193,12 +193,13 @@ func (g *Group) adoptRules(ctx context.Context, received []*rpc.VolumeAccess) (v
 }
 
 // closeWithoutRules closes and returns the restored volumes whose rules neither the nodes nor this gateway know. In role all, the
-// gateway's own rules are complete, because it shares them with its node.
+// gateway's own rules are complete for a group that it has held, because its node would have any later ones.
 func (g *Group) closeWithoutRules(a arrival, received []access.Volume) (lost []ident.UUID) {
 	table := g.Shared.Access
+	ownComplete := g.Proc.Role == api.RoleAll && !a.First
 	for _, v := range g.Path.Volumes() {
 		id := v.ID().UUID
-		needed := (a.Restored && g.Proc.Role != api.RoleAll) || slices.Contains(a.RulesLost, id)
+		needed := (a.Restored && !ownComplete) || slices.Contains(a.RulesLost, id)
 		known := table.Rules(id).Revision > 0 || slices.ContainsFunc(received, func(x access.Volume) bool { return x.ID == id })
 		if !needed || known {
 			continue

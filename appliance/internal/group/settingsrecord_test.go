@@ -6,11 +6,17 @@ import (
 	"compress/flate"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"reflect"
 	"testing"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/internal/access"
+	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/durable/recordfile"
+	"github.com/weirstor/weir/intercept/ident"
 )
 
 // All settings arrive, and only a gateway that had received them can remove them.
@@ -54,4 +60,35 @@ func FuzzSettings(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+// testdata/settings has files that a node and a gateway of release 0.6.0 have written.
+func TestStoredSettingsOpen(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	must(os.CopyFS(dir, os.DirFS("testdata/settings")))
+	table, err := access.OpenCopy(durable.Files{}, dir)
+	must(err)
+	files, err := os.ReadDir(filepath.Join(dir, "groups"))
+	must(err)
+	id, err := ident.ParseUUID(files[0].Name())
+	must(err)
+	stored, err := table.LoadGroup(id, nil)
+	must(err)
+	v, err := access.FromWire(stored.Volumes[0])
+	must(err)
+	s, err := decodeSettings(stored.Settings)
+	must(err)
+	if v.Rules.Users[0].Secret != "example-secret" || !s.Sync.On || s.Schedules[0].Name != "nightly" {
+		t.Errorf("got %+v and %+v", v, s)
+	}
+	must(table.KeepAttachments(recordfile.File(filepath.Join(dir, "attachments.json")), func(text string) { t.Error(text) }))
+	if hosts := table.Disconnected(v.ID); len(hosts) != 1 || hosts[0].Name != "iqn.2000-01.test:a" {
+		t.Errorf("disconnected hosts: %v", hosts)
+	}
 }
