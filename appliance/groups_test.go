@@ -154,6 +154,9 @@ func TestDecisionsDisturbNoOtherGroup(t *testing.T) {
 		}
 		for _, name := range []string{"shop", "main"} {
 			ok(s.migrations.Cutover(ctx, name, quiet))
+			if act == api.ActRestore { // it refuses an attached host
+				_ = host.Close()
+			}
 			ok(s.gateway.DecideGroup(ctx, name, api.GroupAct{Act: act}))
 		}
 		awaitDecided(t, s, "shop")

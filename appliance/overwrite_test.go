@@ -40,7 +40,7 @@ func TestOverwriteTakesTheGroupOnce(t *testing.T) {
 			if restart {
 				stop(t, x.g1)
 			}
-			ok(x.g2.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActOverwrite}))
+			ok(x.g2.gateway.DecideGroup(ctx, "shop", api.GroupAct{Act: api.ActOverwrite, Force: true})) // g1 cannot send its write
 			testenv.Until(t, "g2 has taken the group", func() bool { return x.shops()[0].GetGatewayName() == "g2" })
 			if restart {
 				x.g1 = start(t, api.RoleGateway, x.g1.proc.Config)

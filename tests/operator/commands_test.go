@@ -366,7 +366,9 @@ func decide(at, group string, in api.GroupAct) command {
 		if err != nil {
 			return nil, err
 		}
-		decision, err := workflow.Decide(ctx, d, st, group, api.GroupAct{Act: in.Act, From: in.From, Disks: w.paths(in.Disks)})
+		atNode, _ := w.api(node).Status(ctx)                   // the node may have been killed
+		force := slices.ContainsFunc(atNode.Groups, overQuota) // the present gateway cannot send its last writes
+		decision, err := workflow.Decide(ctx, d, st, group, api.GroupAct{Act: in.Act, From: in.From, Disks: w.paths(in.Disks), Force: force})
 		if err != nil {
 			return nil, err
 		}
