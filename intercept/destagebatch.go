@@ -20,6 +20,8 @@ func (d *destager) batchDelay() time.Duration {
 	if used >= budget/4 || len(*d.shadows.chain.Load()) > 0 {
 		return 0
 	}
+	_, short := d.writer.dir.lacksSpace(budget / 2)
+	d.logMayGrow = !short
 	d.merger.mergeOldestIf(func(pair []*layer) bool { return d.batchable(pair[0]) && d.batchable(pair[1]) })
 	layers := d.stacks.current.Load().layers
 	if l := layers[0]; len(layers) < 2 || !d.batchable(l) || l.end == d.log.Watermark() {
@@ -42,9 +44,9 @@ func (d *destager) batchable(l *layer) bool {
 	return l.end <= d.ledger.committedEnd() && !l.busy && l.before == l.after && !d.stacks.rounds.keepsEnd(l)
 }
 
-// gainsFromBatch reports whether the complete layer l is small, or consists of small writes.
+// gainsFromBatch reports whether the complete layer l is small, or consists of small writes that the log can afford to keep.
 func (d *destager) gainsFromBatch(l *layer) bool {
 	bytes, records := d.logBytes(l), int64(l.end-l.first+1)
 	smallWrites := bytes < records*largeWriteBytes
-	return bytes < batchBytesMax || (smallWrites && d.writer.dir.mode() == FullCopy)
+	return bytes < batchBytesMax || (smallWrites && d.logMayGrow && d.writer.dir.mode() == FullCopy)
 }

@@ -92,31 +92,47 @@ func TestSyncsPerEpoch(t *testing.T) {
 	})
 }
 
-// Epochs of small writes are batched whatever their size, so that a hot page reaches the base once. Large writes do not wait.
+// fixedFreeSpace is a file system that always reports the same free space.
+type fixedFreeSpace struct {
+	*vfstest.Mem
+	bytes int64
+}
+
+func (f fixedFreeSpace) Free(string) (int64, bool) { return f.bytes, true }
+
+// Large epochs of small writes are batched, so that a hot page reaches the base once. They do not wait on a nearly full disk,
+// where the hosts need their log space.
 func TestBatchOfLargeEpochs(t *testing.T) {
-	for writeBytes, waits := range map[int]bool{8 << 10: true, 128 << 10: false} {
+	for _, c := range []struct {
+		writeBytes int
+		freeBytes  int64
+		waits      bool
+	}{{8 << 10, 1024 * mib, true}, {128 << 10, 1024 * mib, false}, {8 << 10, 100 * mib, false}} {
 		synctest.Test(t, func(t *testing.T) {
-			g, err := Create(scenarioDir, Options{FS: vfstest.NewMem(1), LogBudget: 64 * mib, SegmentBytes: mib, EpochInterval: time.Second,
-				Cached: func(ident.VolumeID) bool { return true }, foreground: true})
+			g, err := Create(scenarioDir, Options{
+				FS: fixedFreeSpace{vfstest.NewMem(1), c.freeBytes}, LogBudget: 512 * mib, SegmentBytes: mib,
+				EpochInterval: time.Second, Cached: func(ident.VolumeID) bool { return true }, foreground: true,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer closeGroup(t, g)
 			v := mustCreateVolume(t, g, "v", mib)
 			commit(t, g, next(t, g))
-			for range batchBytesMax / writeBytes {
-				mustWrite(t, v, 0, fill(1, writeBytes))
+			synctest.Wait()
+			for range batchBytesMax / c.writeBytes {
+				mustWrite(t, v, 0, fill(1, c.writeBytes))
 			}
 			e := next(t, g)
 			mustWrite(t, v, 0, fill(2, 512))
 			commit(t, g, e)
 			synctest.Wait()
 			destaged := func() bool { return ident.Seq(g.ledger.baseEnd.Load()) == e.End() }
-			if destaged() == waits {
-				t.Errorf("writes of %d bytes: destaged at once is %v", writeBytes, destaged())
+			if destaged() == c.waits {
+				t.Errorf("%+v: destaged at once is %v", c, destaged())
 			}
 			if time.Sleep(batchEpochs * time.Second); !destaged() {
-				t.Errorf("writes of %d bytes are still waiting", writeBytes)
+				t.Errorf("%+v: the epoch is still waiting", c)
 			}
 		})
 	}

@@ -38,6 +38,7 @@ type destager struct {
 	evictedAt ident.Seq  // the commit after which content was last evicted; guarded by working
 
 	overflowing bool
+	logMayGrow  bool      // the disk has space for a large batch; set by batchDelay
 	began       time.Time // when destaging of the current layer began
 	pace        hostLoad
 	space       spaceStatus
