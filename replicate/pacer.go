@@ -13,8 +13,9 @@ const (
 	// counts as a burst.
 	burstMin = 16 << 20
 
-	// steadyMax is the size in bytes from which an epoch of large writes is never part of a steady stream.
-	steadyMax = 48 << 20
+	// An epoch of large writes continues a steady stream if it is below steadyMax bytes, and those before it have caused steadyPressure.
+	steadyPressure = 0.1
+	steadyMax      = 48 << 20
 
 	// firstRoundBacklog is the least that is assumed to follow an epoch of a machine's first copy.
 	firstRoundBacklog = 64 << 20
@@ -22,14 +23,13 @@ const (
 	// overlapMax is the epoch duration from which the gap between two epochs is negligible, so they are not overlapped.
 	overlapMax = 10 * time.Second
 
-	// An epoch is scattered if it has at least scatteredWrites writes, of less than scatteredBytes on average. Writes are counted
-	// instead of extents, because the appends to a database's journal form one extent.
+	// An epoch of a database has at least scatteredWrites writes, of less than scatteredBytes on average. Writes are counted
+	// instead of extents, because the appends to a journal form one extent.
 	scatteredWrites = 128
-	scatteredBytes  = 32 << 10
+	scatteredBytes  = 128 << 10
 
-	// Commits that copy whole pages to a journal are longer, up to journalBytes. Their tags predict that they shrink by journalGain.
-	journalBytes = 256 << 10
-	journalGain  = 6
+	// Commits that copy whole pages to a journal are long enough to be bulk data, but their tags predict that they shrink by this factor.
+	journalGain = 10
 )
 
 // pacer chooses the effort for each epoch. A steady stream of writes is held to the processor budget, and a burst adapts to the link.
@@ -52,23 +52,20 @@ func newPacer(now func() time.Time, cores int, all *loadAverage) *pacer {
 // demand describes an epoch that is about to be packaged.
 type demand struct {
 	bytes, writes int64
+	bulk          int64 // the part of bytes that is tagged as bulk data
+	bulkExpected  int64 // its size on the link, as the tags predict it
 	backlog       int64 // bytes that wait behind it
 	sealed        time.Time
 	firstRound    bool // it is part of a machine's first copy
 	firstSync     bool // a volume of the group is in its first sync
-	shrinks       bool // its tags predict that it shrinks by journalGain
 	accumulated   bool // it is large only because many small epochs had to wait
 }
 
 // scattered reports whether the writes resemble those of a database.
 func (d demand) scattered() bool {
-	if d.writes < scatteredWrites || d.firstSync {
-		return false
-	}
-	if d.shrinks {
-		return d.bytes < d.writes*journalBytes
-	}
-	return d.bytes < d.writes*scatteredBytes
+	shortWrites := d.writes >= scatteredWrites && d.bytes < d.writes*scatteredBytes
+	newContent := d.bulk > d.bytes/2 && d.bulkExpected*journalGain > d.bulk
+	return shortWrites && !newContent && !d.firstSync
 }
 
 // effort holds the packaging settings of an epoch. They stay fixed for that epoch, so that packs rebuilt after a broken
@@ -85,7 +82,7 @@ func (p *pacer) choose(d demand) effort {
 	}
 	large := d.bytes >= p.least && !d.scattered() && !d.accumulated
 	e := codec.Effort{Pressure: p.budget.pressure()}
-	continues := e.Pressure > 0 && d.bytes < steadyMax // no pause came before it
+	continues := e.Pressure > steadyPressure && d.bytes < steadyMax
 	e.Steady = !large || continues
 	switch {
 	case large && (p.inBurst(d) || e.Pressure >= codec.MaxPressure):
@@ -149,7 +146,17 @@ func (p *pacer) demandOf(g *intercept.Group, epochs ...*intercept.Epoch) demand 
 		sealed:     e.SealedAt(),
 		firstRound: e.InFirstRound(),
 		firstSync:  firstSyncLeft(g) > 0,
-		shrinks:    e.ExpectedBytes()*journalGain < hostBytes(e),
+	}
+	for _, v := range e.Volumes() {
+		for _, x := range v.Extents {
+			switch {
+			case x.Zero: // a sparse copy alternates between data and zeroes
+				d.writes--
+			case x.Tag.Bulk():
+				d.bulk += x.Len
+				d.bulkExpected += x.Tag.Estimate(x.Len)
+			}
+		}
 	}
 	fromLog := !pending.Overflow && !d.firstSync && d.bytes <= pending.Bytes
 	d.accumulated = fromLog && pending.Bytes < int64(pending.Epochs)*p.least/4

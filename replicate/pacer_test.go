@@ -20,11 +20,11 @@ func TestSteadyWritesAreNoBurst(t *testing.T) {
 		demand
 		steady bool
 	}{
-		"a copy":                         {demand{writes: large / (64 << 10)}, false},
-		"a copy of known files":          {demand{writes: large / (512 << 10), shrinks: true}, false},
+		"a copy in short writes":         {demand{writes: large / (24 << 10), bulk: large * 3 / 4, bulkExpected: large / 8}, false},
+		"a copy of known files":          {demand{writes: large / (200 << 10), bulk: large, bulkExpected: large / 100}, false},
 		"a first sync beside a database": {demand{writes: large / (8 << 10), firstSync: true}, false},
 		"pages":                          {demand{writes: large / (8 << 10)}, true},
-		"a journal with whole pages":     {demand{writes: large / (128 << 10), shrinks: true}, true},
+		"a journal with whole pages":     {demand{writes: large / (80 << 10), bulk: large, bulkExpected: large / 30}, true},
 		"a slow writer after a delay":    {demand{writes: large / (1 << 20), accumulated: true}, true},
 	} {
 		p := stoppedPacer()
