@@ -41,6 +41,7 @@
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
 //	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
+//	demo        the bytes that each class sends in weir demo
 //	idle-vm     the processor time and the writes of an idle VM (needs root)
 //	idle-packs  the processor time of an idle node with many packs, against one with none
 //	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40

@@ -65,7 +65,7 @@ func run(ctx context.Context, o options, jobs []string) error {
 		return err
 	}
 	if len(jobs) == 0 {
-		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, small-edits, point-read, pgbench, databases, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, idle-vm, idle-packs, fleet")
+		return errors.New("say what to measure: cells, burst, writes, neighbours, paused, sustained, scattered, scattered-load, small-edits, point-read, pgbench, databases, migration, cpu, admin, latency, cutover, failback, nbd-alone, iscsi-alone, start, extents, groups, memory, first-sync, classes, importance, wire, continuous, codec, packaging, classifier, pair, pair-resync, truth, link, demo, idle-vm, idle-packs, fleet")
 	}
 	if err := checkMarks(o.out, jobs); err != nil {
 		return err
@@ -144,6 +144,8 @@ func run(ctx context.Context, o options, jobs []string) error {
 			table, err = inNetwork(ctx, o, job, measurePair)
 		case "pair-resync":
 			table, err = inNetwork(ctx, o, job, measurePairResync)
+		case "demo":
+			table, err = measureDemo(ctx, o)
 		case "link":
 			table, err = measureLink(ctx, o)
 		case "idle-vm":
