@@ -101,6 +101,10 @@ func TestPostgresReturns(t *testing.T) {
 	weir(t, ctx, second, "group", "restore", "--from", "gw1/main", "--disk", "v="+disk)
 	there := postgresUnderLoad(t, ctx, image, second)
 	stage("it works at the other gateway")
+	testenv.Until(t, "the first guest has stopped", func() bool {
+		return strings.Contains(weir(t, ctx, first, "session", "list"), "no host is attached")
+	})
+	weir(t, ctx, first, "session", "forget", "v") // it did not log out
 	var done struct {
 		Failback api.Failback
 		Downtime float64 `json:"downtime_seconds"`

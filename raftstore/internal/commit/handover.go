@@ -33,7 +33,8 @@ const (
 
 var (
 	errDraining = fmt.Errorf("%w: waiting for the group's gateway to send its last writes", rpc.ErrInUse)
-	errNoAnswer = errors.New("is online and has unsent writes, but does not hand the group over; it may run an earlier release. " +
+	errNoAnswer = errors.New("is online and has unsent writes, but does not hand the group over; " +
+		"it may be unable to replicate, or run an earlier release. " +
 		"Stop its hosts and wait until it has no lag, or add --force to continue without those writes")
 )
 
