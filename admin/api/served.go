@@ -26,7 +26,7 @@ type ServedVolume struct {
 	ID        string `json:"id"`
 	BlockSize int    `json:"block_size"`
 	Attach    Attach `json:"attach"`
-	Access    Access `json:"access" doc:"with only the first entry of each list"`
+	Access    Access `json:"access" doc:"with only the first entries of each list"`
 }
 
 // Volume returns the fields that v shares with a Volume.

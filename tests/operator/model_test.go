@@ -530,6 +530,9 @@ func (s *state) unrecoverable() error {
 		}
 		onDisk := slices.ContainsFunc(s.failovers[i].Disks, func(d api.Disk) bool { return d.VolumeID == v.ID })
 		usesDisks := slices.ContainsFunc(st.Disks, func(d api.Disk) bool { return !readOnly(s.group(v.gateway, d.GroupID)) })
+		if s.failovers[i].Served != nil { // its standby disks are its volumes until the failback
+			usesDisks = false
+		}
 		if !onDisk && (usesDisks || !slices.Contains(s.failovers[i].Lacking, v.Name)) {
 			return violated(ruleStatus, "%s has no usable standby disk; the gateway is ok: %v, the node: %v; %+v", v.key(), gatewayOK, nodeOK, s.failovers[i])
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // replyDelay is how long a reply waits for the group to open and commit, which saves the node further orders.
@@ -187,7 +188,7 @@ func (a *Agent) serve(ctx context.Context, in serveorder.Request) (reply serveor
 	entry := a.entryOf(in.Group)
 	if entry == nil {
 		return reply, api.Advise(errors.New("it no longer has the group"),
-			"%s", api.Step("to fetch the newest recovery point, run on that gateway", "weir group restore --from "+in.Group.String()))
+			"%s", api.Step("to fetch the newest recovery point, run on that gateway", "weir group restore --from "+shell.Word(in.Group.String())))
 	}
 	waiting, cancel := context.WithTimeout(ctx, replyDelay)
 	defer cancel()

@@ -97,7 +97,7 @@ func TestStatusSaysWhatNext(t *testing.T) {
 	ill.Alerts = []api.Alert{{Action: "buy a disk"}}
 	moved := well
 	moved.Groups = []api.Group{{Name: "main", Moved: true, Elsewhere: &api.Elsewhere{From: "gw/main", Holder: "gw2"}}}
-	for want, s := range map[string]api.Status{"weir migrate failback": moved, "nothing needs attention": well, "weir volume attach v": fresh, "buy a disk": ill,
+	for want, s := range map[string]api.Status{"weir failback gw/main": moved, "nothing needs attention": well, "weir volume attach v": fresh, "buy a disk": ill,
 		"weir volume create": {Role: api.RoleAll}, "weir disk add v": {Volumes: well.Volumes}} {
 		if text := onScreen(s, 80, 24); !strings.Contains(text, "next: ") || !strings.Contains(text[strings.Index(text, "next: "):], want) {
 			t.Errorf("%q is not next in\n%s", want, text)
