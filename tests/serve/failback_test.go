@@ -26,3 +26,14 @@ func TestPlanFailsBack(t *testing.T) {
 		s.shows(s.p1, "status", "(provider): ok")
 	}
 }
+
+//weir:extra
+func TestFailbackOfAnAmbiguousName(t *testing.T) {
+	s := newSites(t)
+	s.joinSite()
+	s.weir(s.p1, "recovery new ds --set")
+	s.loseHome()
+	s.weir(s.p1, "failover --plan ds")
+	s.refused(s.p1, "failback ds", "weir failback --plan ds", "weir failback gw1/main")
+	s.has(s.weir(s.p1, "failback gw1/main"), "waiting")
+}

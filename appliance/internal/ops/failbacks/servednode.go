@@ -94,18 +94,29 @@ func (s *Manager) resolve(ctx context.Context, scope api.FailbackScope) (api.Fai
 	if err != nil {
 		return scope, err
 	}
-	if describe.FindMachine(st.GetGroups(), scope.Machine) != nil {
+	continues := slices.ContainsFunc(s.coordinator.Runs(), func(r api.FailbackRun) bool { return r.FailbackScope == scope && unfinished(r) })
+	if continues || describe.FindMachine(st.GetGroups(), scope.Machine).GetMachine().GetKind() != "" {
 		return scope, nil
 	}
-	_, err = s.c.Plans.StartOrder(ctx, scope.Machine, api.Selection{})
-	if !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid) {
-		return api.FailbackScope{Plan: scope.Machine}, nil
-	}
+	plan := api.FailbackScope{Plan: scope.Machine}
+	_, err = s.c.Plans.StartOrder(ctx, plan.Plan, api.Selection{})
+	isPlan := !errors.Is(err, api.ErrNotFound) && !errors.Is(err, api.ErrInvalid)
 	g, err := s.c.findGroup(st, scope.Machine)
+	if isPlan && errors.Is(err, api.ErrNotFound) {
+		return plan, nil
+	}
 	if err != nil {
 		return scope, err
 	}
-	f, _ := s.c.servedFacts(g)
+	f, away := s.c.servedFacts(g)
+	switch {
+	case isPlan && away:
+		alone := api.FailbackScope{Machine: f.Home + "/" + f.GroupName}
+		return scope, api.Advise(fmt.Errorf("%w: %q is ambiguous", api.ErrConflict, scope.Machine),
+			"%s", api.Step("run one of these commands", plan.Command(), alone.Command()))
+	case isPlan:
+		return plan, nil
+	}
 	return api.FailbackScope{Machine: f.Name}, nil
 }
 
