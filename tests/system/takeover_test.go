@@ -177,6 +177,9 @@ func TestTakeover(t *testing.T) {
 	p.restart(t, ctx, "gw1")
 	first = p.gateways["gw1"]
 	readOnly(t, ctx, first, []string{api.ActTakeover, api.ActRestore, api.ActOverwrite}, "taken over")
+	for _, name := range crashVolumes {
+		weir(t, ctx, first, "session", "forget", name) // the initiators did not log out
+	}
 	weir(t, ctx, first, "group", "restore")
 	sameVolumes(t, h, second, first)
 	st, err := first.Client.Status(ctx)

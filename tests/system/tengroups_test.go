@@ -275,6 +275,13 @@ func (f *fleet) revert(group string) *act {
 		f.must("writing", f.host(v, 8)(f.ctx))
 	}
 	later := f.read("", volumes)
+	testenv.Until(f.t, "the hosts are disconnected", func() bool {
+		sessions, err := f.gateway.Client.Sessions(f.ctx)
+		return err == nil && len(sessions) == 0
+	})
+	for _, v := range volumes {
+		f.weir("session", "forget", volumeName(v)) // the initiators do not log out
+	}
 	return &act{args: []string{"volume", "revert", point, "--all-volumes"}, after: func(succeeded bool) {
 		if now := f.read("", volumes); !maps.Equal(now, then) && (succeeded || !maps.Equal(now, later)) {
 			f.t.Fatalf("group %s is neither reverted to %s nor as it was", group, point)

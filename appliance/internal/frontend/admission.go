@@ -174,11 +174,13 @@ func (s *Servers) ForgetHosts(_ context.Context, in api.ForgetHostsRequest) (out
 	switch {
 	case err != nil || len(out.Hosts) > 0:
 		return out, err
-	case unknown == nil && in.Host != "":
+	case errors.Is(unknown, api.ErrNotFound):
+		return out, unknown
+	case in.Host != "":
 		return out, api.Advise(fmt.Errorf("%w: disconnected host %q of volume %s", api.ErrNotFound, in.Host, in.Volume),
 			"to see their names, run: weir session list --disconnected")
 	}
-	return out, unknown
+	return out, nil
 }
 
 // DropSession implements admin.Access.
