@@ -10,12 +10,16 @@ import (
 //go:embed examples.txt
 var examples string
 
-// lifeExamples follow a machine from its protection to its return after a failover.
-const lifeExamples = `  weir setup standby                    # on the standby host; prints TOKEN
+// lifeExamples replicate a volume, and then follow a machine from its protection to its return after a failover.
+const lifeExamples = `  weir volume create data 20G           # on a gateway
+  weir disk add data raw /srv/standby/data.img
+  weir volume attach data               # prints the steps for a host
+
+  weir setup standby                    # on the standby host; prints TOKEN
   weir setup source TOKEN               # on each host with VMs
   weir protect vm web --standby /srv/standby
   weir machine list
-  weir restore web --at 14:00 --stop
+  weir restore web --at 14:00 --stop --start
   weir recovery new shop > shop.yaml    # from here on, on the standby host
   weir recovery set shop.yaml
   weir drill shop
