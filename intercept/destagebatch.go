@@ -20,8 +20,8 @@ func (d *destager) batchDelay() time.Duration {
 	if used >= budget/4 || len(*d.shadows.chain.Load()) > 0 {
 		return 0
 	}
-	_, short := d.writer.dir.lacksSpace(budget / 2)
-	d.logMayGrow = !short
+	free, known := d.writer.dir.fs.Free(d.writer.dir.path)
+	d.logMayGrow = !known || free >= budget/2
 	d.merger.mergeOldestIf(func(pair []*layer) bool { return d.batchable(pair[0]) && d.batchable(pair[1]) })
 	layers := d.stacks.current.Load().layers
 	if l := layers[0]; len(layers) < 2 || !d.batchable(l) || l.end == d.log.Watermark() {
