@@ -279,6 +279,8 @@ func TestVolumeFailbackLosesTheStandbySite(t *testing.T) {
 		t.Run(flag, func(t *testing.T) {
 			s := startServedSites(t)
 			want := s.failOver()
+			s.weir(s.standby, "volume", "create", "x", "1M")
+			s.weir(s.standby, "wait", "x")
 			s.hold()
 			if flag == "--release" {
 				want = s.model["v"]
@@ -294,6 +296,9 @@ func TestVolumeFailbackLosesTheStandbySite(t *testing.T) {
 			})
 			reads(t, s.gateway, want, 0)
 			write(t, s.gateway, pattern(3, 4096), 0)
+			if flag == "--release" && !answerOf[api.Access](t, s.ctx, s.gateway, "volume", "access", "show", "x").LocalOnly {
+				t.Error("a volume whose access rules are unknown is open")
+			}
 		})
 	}
 }

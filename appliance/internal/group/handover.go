@@ -32,7 +32,7 @@ type handovers struct {
 	force  bool
 	wanted chan struct{}
 
-	waiting bool // this gateway holds writes until it gets the group; used only by the shipper
+	waitUntil time.Time // if set, this gateway holds writes until it gets the group; used only by the shipper
 
 	mu            sync.Mutex
 	held, stopped bool
@@ -58,14 +58,25 @@ func AnswerHandovers(g *Group) error {
 	return nil
 }
 
-// OpenSession holds writes while the other gateway drains, because its last writes may make the takeover fail.
+// OpenSession holds writes while the other gateway drains, because its last writes may make the takeover fail. If the cluster
+// stops answering for holdMax, the hosts continue, as after any takeover during an outage.
 func (h *handovers) OpenSession(ctx context.Context, q replicate.SessionRequest) (replicate.Session, error) {
 	q.Force = q.Takeover && h.force
+	waiting := !h.waitUntil.IsZero()
+	if waiting {
+		limited, cancel := context.WithDeadline(ctx, h.waitUntil)
+		defer cancel()
+		ctx = limited
+	}
 	s, err := h.Remote.OpenSession(ctx, q)
-	if q.Takeover && errors.Is(err, rpc.ErrInUse) {
-		h.waiting = h.hold()
-	} else if err == nil && h.waiting {
-		h.waiting = false
+	expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
+	switch {
+	case q.Takeover && errors.Is(err, rpc.ErrInUse):
+		if h.hold() {
+			h.waitUntil = time.Now().Add(holdMax)
+		}
+	case waiting && (err == nil || expired):
+		h.waitUntil = time.Time{}
 		h.release()
 	}
 	return s, err

@@ -284,6 +284,7 @@ func (s homeVolumes) reclaimEffect(ctx context.Context, p failback.Permit, kind 
 			"%s", api.Step("run instead", api.FailbackScope{Machine: g.Name}.Command()+" --undo"))
 	}
 	return fmt.Sprintf("Group %s gets its recovery point %d. That lacks its later writes, and any unsent writes from before the failover. "+
+		"The access rules and secrets from before the failover apply, and newer volumes are closed until you set their rules. "+
 		"You cannot use --undo afterwards.", g.Name, kept.End), nil
 }
 

@@ -279,8 +279,15 @@ func (f *Follower) Release(ctx context.Context) error {
 			f.pauseLocked()
 			return err
 		}
+		var added []ident.UUID // their access rules are only at the standby site
+		for _, v := range kept.Volumes {
+			if group.VolumeIn(g.Path, v.ID.String()) == nil {
+				added = append(added, v.ID.UUID)
+			}
+		}
 		return f.reopenLocked(kept.Point.Group, fmt.Sprintf("was released at point %s", kept.Point), func(r *group.Record) {
 			r.InPlace = &group.InPlace{Released: true}
+			r.Arrival.RulesLost = slices.Concat(r.Arrival.RulesLost, added)
 		})
 	})
 }
