@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -145,23 +144,21 @@ func benchEpochs(b *testing.B, e *Encoder, ch []VolumeChange, n int64) {
 		b.Fatal(err)
 	}
 	epoch() // warm up the buffers
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	b.SetBytes(n)
 	b.ReportAllocs()
-	begin, rounds := threadTime(b), int64(0)
+	begin, rounds := processTime(b), int64(0)
 	for b.Loop() {
 		epoch()
 		rounds++
 	}
-	b.ReportMetric(float64(n*rounds)/1e6/(threadTime(b)-begin).Seconds(), "core-MB/s")
+	b.ReportMetric(float64(n*rounds)/1e6/(processTime(b)-begin).Seconds(), "core-MB/s")
 	b.ReportMetric(float64(wire)/float64(n), "wire/host")
 }
 
-// threadTime returns the CPU time of this thread.
-func threadTime(b *testing.B) time.Duration {
+// processTime returns the CPU time of the process, because an epoch is packaged on other goroutines.
+func processTime(b *testing.B) time.Duration {
 	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
+	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
 		b.Fatal(err)
 	}
 	return time.Duration(t.Nano())
@@ -254,21 +251,19 @@ func BenchmarkScan(b *testing.B) {
 	old := make([]byte, size)
 	fill(rand.New(rand.NewPCG(1, 2)), old)
 	volumes := []VolumeChange{{Volume: volumeID(1), Size: size, Old: memView(old)}}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	b.SetBytes(size)
-	begin, rounds, longest := threadTime(b), int64(0), time.Duration(0)
+	begin, rounds, longest := processTime(b), int64(0), time.Duration(0)
 	for b.Loop() {
 		e := NewEncoder(Options{})
 		s := e.Scan(volumes, size)
 		for s.Read() {
 		}
-		at := threadTime(b)
+		at := processTime(b)
 		e.AddScan(s)
-		longest = max(longest, threadTime(b)-at)
+		longest = max(longest, processTime(b)-at)
 		rounds++
 	}
-	b.ReportMetric(float64(size*rounds)/1e6/(threadTime(b)-begin).Seconds(), "core-MB/s")
+	b.ReportMetric(float64(size*rounds)/1e6/(processTime(b)-begin).Seconds(), "core-MB/s")
 	b.ReportMetric(longest.Seconds()*1000, "learn-ms")
 }
 

@@ -127,10 +127,12 @@ func BenchmarkClassPaths(b *testing.B) {
 				if ignored {
 					ignoreClass(e, &c, class)
 				}
-				var packs [][]byte
+				_, packs := encodeAll(b, e, []VolumeChange{c}) // allocates the buffers
+				began := processTime(b)
 				for b.Loop() {
 					_, packs = encodeAll(b, e, []VolumeChange{c})
 				}
+				b.ReportMetric(float64((processTime(b)-began).Microseconds())/float64(b.N), "cpu-µs/op")
 				b.ReportMetric(float64(len(bytes.Join(packs, nil))), "sent-bytes")
 			})
 		}

@@ -3,7 +3,6 @@ package codec
 import (
 	"crypto/sha256"
 	"math/rand/v2"
-	"runtime"
 	"testing"
 
 	"github.com/weirstor/weir/classify/engine"
@@ -63,15 +62,13 @@ func BenchmarkYardstick(b *testing.B) {
 	} {
 		b.Run(y.name, func(b *testing.B) {
 			y.do()
-			runtime.LockOSThread()
-			defer runtime.UnlockOSThread()
 			b.SetBytes(n)
-			begin, rounds := threadTime(b), 0
+			begin, rounds := processTime(b), 0
 			for b.Loop() {
 				y.do()
 				rounds++
 			}
-			b.ReportMetric(float64(n*rounds)/1e6/(threadTime(b)-begin).Seconds(), "core-MB/s")
+			b.ReportMetric(float64(n*rounds)/1e6/(processTime(b)-begin).Seconds(), "core-MB/s")
 		})
 	}
 }
