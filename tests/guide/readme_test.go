@@ -21,8 +21,8 @@ func TestReadmeRepeatsTheGuide(t *testing.T) {
 		}
 		return lines
 	}
-	want := slices.Concat(read("docs/guide/many-machines.md", "Set up both hosts", "Protect the machines", "Prove that they start"),
-		read("README.md", "A first migration"))
+	want := slices.Concat(read("README.md", "A first migration"),
+		read("docs/guide/many-machines.md", "Set up both hosts", "Protect the machines", "Prove that they start"))
 	if got := read("README.md"); len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("the README has the commands\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
