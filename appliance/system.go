@@ -316,7 +316,7 @@ func (s *System) open(l restartState) error {
 	s.proc.SetPhase(api.HealthOK)
 	s.proc.Closers.Run("cutovers of planned moves", s.planMover.Serve)
 	s.failbacks.Start()
-	orders := &serving.Agent{Proc: s.proc, Cluster: s.cluster, Groups: s.groups, Gateway: s.gateway, Frontends: s.frontends}
+	orders := &serving.Agent{Proc: s.proc, Cluster: s.cluster, Groups: s.groups, Shared: s.shared, Gateway: s.gateway, Frontends: s.frontends}
 	orders.Start()
 	s.proc.Closers.Add("run files", func() error {
 		s.proc.SetPhase(api.HealthStopping)

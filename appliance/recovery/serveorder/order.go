@@ -31,6 +31,8 @@ type Request struct {
 	Volumes []string      `json:"volumes,omitempty"` // their names, for Check
 	Disks   []Disk        `json:"disks,omitempty"`   // without any, the gateway copies the newest point
 	Since   int64         `json:"since,omitempty"`   // identifies the group's live place, so that an outdated order does nothing
+
+	VolumeIDs []ident.UUID `json:"volume_ids,omitempty"` // for Check; the cluster hides them from a gateway without a grant
 }
 
 // Reply is the gateway's answer.

@@ -163,6 +163,9 @@ func (v *serving) assigned() string {
 // chooseGateway prefers a gateway that can use the disks to one that has to copy the group. noDisks is why there are none, or nil.
 func (v *serving) chooseGateway(ctx context.Context, noDisks error) error {
 	in := serveorder.Request{Action: serveorder.Check, Group: v.id, Volumes: volumeNames(v.group)}
+	for _, volume := range v.group.GetVolumes() {
+		in.VolumeIDs = append(in.VolumeIDs, volumeID(volume).UUID)
+	}
 	if v.assigned() != "" && !handedOut(v.group.GetMachine().GetLive()) && v.mayCopy() {
 		noDisks = errors.New("the failover has released no disks")
 	}

@@ -34,6 +34,7 @@ type Agent struct {
 	Proc    *daemon.Process
 	Cluster *cluster.Client
 	Groups  *group.Set
+	Shared  *group.Shared
 	Gateway interface {
 		ServeGroup(name string, from ident.GroupID, holder ident.UUID, disks map[string]string) error
 		DecideGroup(ctx context.Context, group string, a api.GroupAct) (api.GroupDecision, error)
@@ -139,12 +140,13 @@ func (a *Agent) check(in serveorder.Request) (reply serveorder.Reply, _ error) {
 	if entry := a.entryOf(in.Group); entry != nil {
 		home = entry.Home
 		if g := entry.Current().Group; g != nil {
-			if err := g.Shared.Access.CheckNoHosts(g.VolumeIDs()...); err != nil {
-				return reply, err
-			}
+			in.VolumeIDs = append(in.VolumeIDs, g.VolumeIDs()...)
 		}
 	} else if len(a.Groups.All()) >= config.GroupsMax {
 		return reply, fmt.Errorf("it has %d groups, which is the limit", config.GroupsMax)
+	}
+	if err := a.Shared.Access.CheckNoHosts(in.VolumeIDs...); err != nil { // the hosts of a deleted copy count too
+		return reply, err
 	}
 	for _, name := range in.Volumes {
 		if err := a.Groups.CheckNameFree(name, home); err != nil {
