@@ -113,7 +113,7 @@ func (r *rowFinder) searchAroundCopies(w *window, a, b int, matches []match) {
 		if r.credit <= 0 {
 			return
 		}
-		done, end := a, m.at + m.n // no further row may begin before done
+		done, end := a, m.at+m.n // no further row may begin before done
 		if n := len(r.found); n > 0 {
 			done = r.found[n-1].at + r.found[n-1].n
 		}

@@ -120,7 +120,7 @@ func multipath(iqn string) Recipe {
 		`multipath -a "$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`, "multipath"}}
 }
 
-// initiatorName returns the name under which QEMU must log in, or "" if any will do. note explains a placeholder.
+// initiatorName returns the name under which QEMU must log in, or "" if any will do. note says what the user must fill in.
 func (a *attachment) initiatorName() (name, note string) {
 	switch len(a.initiators) {
 	case 0:
