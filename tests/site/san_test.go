@@ -52,9 +52,7 @@ func newSAN(t *testing.T, l *lab) *san {
 	s.addVolume(&volume{name: "datastore", group: "main", content: datastore, shared: true, adopted: s.image("raw", datastore)}, true)
 	s.addVolume(&volume{name: "db", group: "main", content: make(cells, 64)}, true)
 	s.addVolume(&volume{name: "share", group: "files", content: make(cells, 64)}, false)
-	for _, v := range s.volumes {
-		s.repeat(sanGateway, "disk", "add", v.name, "raw", s.named("disks/"+v.name+".img"))
-	}
+	s.addStandbyDisks()
 	s.changeSettings()
 	s.useVolumes()
 	s.commit()
@@ -83,6 +81,17 @@ func (s *san) fillDataDisk() {
 	s.tool("fallocate", "-l", fmt.Sprint(reserve.Measure(dir).Available()-spareBytes), dir+"/lost+found/filler")
 	if space := reserve.Measure(dir); space.Free > space.Size/5 {
 		s.t.Fatalf("the data disk is less than 80 %% full: %+v", space)
+	}
+}
+
+// addStandbyDisks gives a standby disk to each volume that has never had one.
+func (s *san) addStandbyDisks() {
+	existing := s.disksOfVolumes()
+	for _, v := range s.volumes {
+		if !v.hadDisk && len(existing[v.name]) == 0 {
+			s.repeat(sanGateway, "disk", "add", v.name, "raw", s.named("disks/"+v.name+".img"))
+		}
+		v.hadDisk = true
 	}
 }
 
@@ -159,12 +168,12 @@ func (s *san) expectCleanedUp() {
 	s.useVolumes()
 	s.commit()
 	disks := s.disksOfVolumes()
-	for i, v := range s.volumes {
+	for _, v := range s.volumes {
 		if _, err := s.api(s.standby.gateway).Volume(s.t.Context(), v.name); !errors.Is(err, api.ErrNotFound) {
 			s.t.Fatalf("LEFT OVER: the standby gateway still has %s (%v)", v.name, err)
 		}
 		images := disks[v.name]
-		if hadDisk := i < 3; hadDisk && len(images) != 1 {
+		if v.hadDisk && len(images) != 1 {
 			s.t.Fatalf("WRONG DISKS: %s has the standby disks %q", v.name, images)
 		}
 		if v.adopted != "" {

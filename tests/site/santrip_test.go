@@ -21,6 +21,7 @@ var sanDepartures = []func(*san){
 func (s *san) roundTrip(depart func(*san)) {
 	s.change()
 	s.commit()
+	s.addStandbyDisks()
 	s.awaitReady()
 	s.awaitOK()
 

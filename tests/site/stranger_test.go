@@ -30,7 +30,7 @@ func startStranger(t *testing.T, portals map[string]portal) *stranger {
 						t.Errorf("OPEN VOLUME: %s has let a host without the secret attach %s", gateway, name)
 					}
 				}
-				time.Sleep(50 * time.Millisecond)
+				time.Sleep(100 * time.Millisecond)
 			}
 		})
 	}

@@ -23,6 +23,7 @@ type volume struct {
 	name, group string
 	content     cells
 	shared      bool
+	hadDisk     bool   // it has had a standby disk
 	secret      string // empty if hosts use NBD
 	oldSecret   string
 	adopted     string // the path of its disk at home
