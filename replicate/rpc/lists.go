@@ -17,6 +17,7 @@ const (
 	listedNodes    = 1 << 10
 	listedVolumes  = 1 << 12 // per point
 	listedClasses  = 16
+	listedRules    = 256 // of one kind, per volume
 	listedInRecord = 1 << 16
 )
 
@@ -48,8 +49,16 @@ var listLimits = map[string]int{
 	"HostReport.mailboxes":    listedInRecord,
 	"HostReport.sent":         listedInRecord,
 	"HostRecord.unprotected":  listedInRecord,
+	"HostRecord.orders":       listedInRecord,
 	"HostRecord.retired":      listedInRecord,
 	"Retirement.disks":        listedInRecord,
+
+	// Copies of access rules: a node refuses to store longer lists.
+	"SetAccessRequest.volumes": 1 << 14,
+	"VolumeAccess.hosts":       listedRules,
+	"VolumeAccess.initiators":  listedRules,
+	"VolumeAccess.tls":         listedRules,
+	"VolumeAccess.users":       listedRules,
 
 	// At most one for each recovery plan.
 	"ExchangeFailbacksReply.moves": 1 << 10,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,6 +29,12 @@ func CompareVersions(a, b *rpc.SetAccessRequest) int {
 
 // StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a later request has overtaken it.
 func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
+	tooLong := func(v *rpc.VolumeAccess) bool {
+		return max(len(v.Hosts), len(v.Initiators), len(v.Tls), len(v.Users)) > entriesMax
+	}
+	if len(r.GetVolumes()) > copiesMax || slices.ContainsFunc(r.GetVolumes(), tooLong) {
+		return fmt.Errorf("%w: a group may have %d volumes with %d rules of each kind", ErrRule, copiesMax, entriesMax)
+	}
 	t.storingGroup.Lock()
 	defer t.storingGroup.Unlock()
 	old, _ := t.readGroup(group) // a damaged file is replaced
