@@ -113,7 +113,7 @@ func TestFilling(t *testing.T) {
 	}
 }
 
-// TestFillingOnABadDisk fails the disk while a restore is finished. The next attempt completes it, and the result survives a power loss.
+// TestFillingOnABadDisk fails a sync after a restore has written its data. The next attempt completes it, and the result survives a power loss.
 func TestFillingOnABadDisk(t *testing.T) {
 	for _, fails := range []string{"base", ".leaf", ".seg"} {
 		t.Run(fails, func(t *testing.T) {
@@ -131,18 +131,20 @@ func TestFillingOnABadDisk(t *testing.T) {
 			s := r.standbyOf("/x", nil)
 			s.opt.Intercept.FS = mem
 			defer s.Close()
-			if err := s.Advance(t.Context(), r.head()); err != nil {
-				t.Fatal(err)
-			}
-			failed := false
+			var filled, failed bool
 			mem.SetHook(func(op vfstest.Op) error {
-				if !failed && op.Name == "sync" && strings.Contains(op.Path, fails) {
+				filled = filled || (op.Name == "write" && strings.HasSuffix(op.Path, ".raw"))
+				if filled && !failed && op.Name == "sync" && strings.Contains(op.Path, fails) {
 					failed = true
 					return errors.New("injected")
 				}
 				return nil
 			})
-			if _, err := s.Finish(t.Context(), ident.UUID{}); err == nil || !failed {
+			err := s.Advance(t.Context(), r.head())
+			if err == nil {
+				_, err = s.Finish(t.Context(), ident.UUID{})
+			}
+			if err == nil || !failed {
 				t.Fatalf("failed %t: %v", failed, err)
 			}
 			if done, err := s.Finish(t.Context(), ident.UUID{}); err != nil || done.Point != r.head().Point {
