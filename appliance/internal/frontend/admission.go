@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/daemon"
@@ -26,6 +28,8 @@ type admission struct {
 	duplicates duplicateInitiators
 	table      *access.Table
 	refusals   refusalFilter
+
+	ownerLookups *rate.Limiter
 }
 
 var (

@@ -8,15 +8,26 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/time/rate"
 )
 
 // ownerSessionsMax is the number of sessions above which socketOwner is skipped, because its time grows with the number of sockets.
 const ownerSessionsMax = 128
 
+// newOwnerLookups limits the calls of socketOwner, each of which reads much of /proc. Beyond the limit, a client counts as remote.
+func newOwnerLookups() *rate.Limiter {
+	const perSecond = 4
+	return rate.NewLimiter(perSecond, ownerSessionsMax)
+}
+
 // socketOwner returns the ID of the process on this computer that has a client's TCP connection to a volume, or 0. Only root can
 // find the processes of other users.
 func (g *admission) socketOwner(export string, client net.Addr) int {
 	if strings.Contains(export, "@") || !isOwnAddress(addressOf(client)) || len(g.table.Sessions()) > ownerSessionsMax {
+		return 0
+	}
+	if !g.ownerLookups.Allow() {
 		return 0
 	}
 	sockets := socketsAt(client.(*net.TCPAddr).AddrPort())
