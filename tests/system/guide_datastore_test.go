@@ -13,7 +13,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// TestGuideDatastore follows datastore.md with a datastore on LVM, which gets a second VM at the standby site.
+// TestGuideDatastore follows datastore.md with a datastore on LVM, which gets a third VM at the standby site.
 //
 //weir:extra
 func TestGuideDatastore(t *testing.T) {
@@ -44,6 +44,7 @@ func TestGuideDatastore(t *testing.T) {
 	store := fstest.NewDatastore(t, 1)
 	model := store.Disks[0]
 	db := datastoreGuest(t, "db", 1)
+	store.Add("vm-100-disk-0", datastoreGuest(t, "mail", 3), fstest.Extents{First: 64, Count: 32})
 	store.Add("vm-101-disk-0", db, fstest.Extents{Count: 32})
 	run(t, ctx, "qemu-img", "convert", "-n", model, uri(s.gateway))
 	weir(t, ctx, s.gateway, "snapshot", "create", "store@good")
