@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // No input on any port crashes the process, makes it use much memory, or disturbs other clients (guarantee G11).
@@ -35,7 +36,10 @@ func TestBadInput(t *testing.T) {
 	}
 	for name, addr := range ports {
 		t.Run(name, func(t *testing.T) {
-			for _, in := range badInputs(newRand(t), name) {
+			for i, in := range badInputs(newRand(t), name) {
+				if i%500 == 0 {
+					testenv.Progress(t, "input %d", i)
+				}
 				throw(t, addr, in)
 				if !d.Alive() {
 					t.Fatalf("the process died of %d bytes starting %q\n%s", len(in), in[:min(len(in), 64)], d.LogTail())
