@@ -82,7 +82,9 @@ func (p *Session) onVolume() bool { return p.Name == base(p.Name) }
 
 // Ending implements the EndObserver of both frontends.
 func (p *Session) Ending(loggedOut, transferred, wrote bool) {
-	p.loggedOut, p.transferred, p.wrote = loggedOut, transferred, wrote
+	p.loggedOut = loggedOut
+	p.transferred = transferred
+	p.wrote = wrote
 }
 
 // ReadOnly reports whether the client may only read.

@@ -71,7 +71,9 @@ type Group struct {
 func newGroup(home *Home, opened time.Time) *Group {
 	g := &Group{Home: home, Proc: home.Proc, Cluster: home.Cluster, Shared: home.Shared, Name: home.Name, Record: home.Record, Opened: opened}
 	g.checks, g.decisions = newChecks(), home.Record.Get().decisions
-	g.Hooks, g.AccessSender, g.Gate = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}, newAccessSender(g), gate.New(home.Name)
+	g.Hooks = &hooks{home: home, proc: home.Proc, diverged: &g.Diverged}
+	g.AccessSender = newAccessSender(g)
+	g.Gate = gate.New(home.Name)
 	return g
 }
 

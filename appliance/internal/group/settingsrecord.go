@@ -92,7 +92,9 @@ func decodeSettings(b []byte) (s groupSettings, err error) {
 func (s groupSettings) applyTo(f *Record) {
 	valid := s.Portable.Record()
 	if s.Inherited {
-		f.Schedules, f.Expiries, f.Retained = nil, nil, nil
+		f.Schedules = nil
+		f.Expiries = nil
+		f.Retained = nil
 		f.Limit = nil
 		f.Throttle = false
 	}
