@@ -104,7 +104,24 @@ func (g *Group) shareBase(id ident.VolumeID) (*base, error) {
 		}
 		b.saved.Store(s)
 	}
-	return b, g.dir.fs.SyncDir(g.dir.path)
+	if err := g.dir.fs.SyncDir(g.dir.path); err != nil {
+		return nil, err
+	}
+	return b, g.recordOverwritten()
+}
+
+// recordOverwritten updates checkpoint.State.Overwritten. It writes both slots, because either one keeps an earlier release out.
+func (g *Group) recordOverwritten() error {
+	g.ledger.Lock()
+	recorded := g.ledger.state.Overwritten
+	g.ledger.Unlock()
+	if recorded == g.bases.overwritten() {
+		return nil
+	}
+	if err := g.ledger.refresh(); err != nil {
+		return err
+	}
+	return g.ledger.refresh()
 }
 
 // UndoInPlace durably returns the bases to their state before a restore in place, which must have been aborted. It can be repeated after
@@ -115,7 +132,7 @@ func (g *Group) UndoInPlace(ctx context.Context) error {
 			return fmt.Errorf("writing the saved blocks of volume %s back: %w", b.id, err)
 		}
 	}
-	return nil
+	return g.recordOverwritten()
 }
 
 func (b *base) undoInPlace(ctx context.Context, dir *groupDir) error {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -194,6 +196,44 @@ func TestInPlaceFaultAtEveryOperation(t *testing.T) {
 			_ = p.Over.Close() // its disk is off
 			c.checkUndo(t, after.IfPowerLost())
 			c.checkFinish(t, after, p.Kept)
+		}
+	}
+}
+
+// Damage to the files that preserve the kept point never gives a wrong point, and never prevents the undo. Each list has a backup.
+func TestKeptPointDamageSweep(t *testing.T) {
+	c, built := newInPlaceCase(t, testenv.Seed(t))
+	p := InPlace{Over: openWith(t, built, outdatedDir, c.old)}
+	noError(t, c.overwrite(t.Context(), &p))
+	_ = p.Over.Close() // it is fenced
+	names, err := built.List(restoringDir)
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, keptPrefix) })
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no point is kept: %v", err)
+	}
+	if testing.Short() {
+		names = names[:3]
+	}
+	for _, name := range names {
+		for _, content := range [][]byte{nil, {}, bytes.Repeat([]byte{7}, 32<<10)} {
+			mem, path := built.IfPowerLost(), filepath.Join(restoringDir, name)
+			noError(t, mem.Remove(path), mem.SyncDir(restoringDir))
+			if content != nil {
+				noError(t, durable.On(mem).Create(path, content))
+			}
+			if !strings.HasSuffix(name, rawSuffix) {
+				c.checkFinish(t, mem, p.Kept)
+				continue
+			}
+			g := openWith(t, mem, outdatedDir, c.old)
+			r, err := InPlace{Over: g, Kept: p.Kept}.BeginRestore(t.Context(), restoringDir, optionsOn(mem), c.origins[0], nil)
+			finished := err == nil && r.Finish() == nil
+			_ = g.Close() // it is fenced
+			c.checkUndo(t, mem.IfPowerLost())
+			if finished { // the lost blocks may have been zeroes
+				noError(t, MoveBases(mem, outdatedDir, restoringDir))
+				closeGroup(t, openWith(t, mem, restoringDir, c.contents[0]))
+			}
 		}
 	}
 }

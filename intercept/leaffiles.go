@@ -201,4 +201,5 @@ func (g *Group) listFiles(s *checkpoint.State) {
 	}
 	s.Tables = g.shadows.appendTables(s.Tables)
 	s.Maps = g.firstSyncs.list(s)
+	s.Overwritten = g.bases.overwritten()
 }

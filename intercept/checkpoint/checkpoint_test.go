@@ -121,7 +121,7 @@ func TestSlots(t *testing.T) {
 	expect(6)
 	newer := make([]byte, HeaderBytes)
 	copy(newer, magic)
-	newer[offVersion] = VersionWithoutCopy + 1
+	newer[offVersion] = VersionOverwritten + 1
 	binary.LittleEndian.PutUint32(newer[offCRC:], slotCRC(newer))
 	if _, err := store.file.WriteAt(newer, SlotBytes); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,10 @@ const Version = 2
 // that would rebuild lost leaves from the holes.
 const VersionWithoutCopy = 3
 
+// VersionOverwritten replaces Version while a failback overwrites the bases. The layout is the same. It keeps out the releases that do not
+// know the saved blocks, and would therefore take the bases for the group's content.
+const VersionOverwritten = 4
+
 // LocalCopy says which content the bases of a group hold.
 type LocalCopy uint8
 
@@ -60,6 +64,7 @@ type State struct {
 	Group        ident.GroupID
 	Timeline     ident.Timeline
 	SegmentBytes int64
+	Overwritten  bool // see VersionOverwritten
 
 	// Start is the beginning of the part of the log that has not been applied to the base.
 	Start wal.Start

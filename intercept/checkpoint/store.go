@@ -222,11 +222,12 @@ func DecodeSlot(b []byte) (State, error) {
 		return State{}, fmt.Errorf("%w: checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
 	version := le.Uint32(b[offVersion:])
-	if version > VersionWithoutCopy {
-		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, VersionWithoutCopy)
+	if version > VersionOverwritten {
+		return State{}, errkind.Version.Errorf("checkpoint written by a newer version of weir: format %d, this one knows %d", version, VersionOverwritten)
 	}
 	s, err := decode(b[HeaderBytes:], version)
 	s.InRounds, s.LocalCopy = b[offInRounds] != 0, LocalCopy(b[offLocalCopy])
+	s.Overwritten = version == VersionOverwritten
 	if err == nil && s.Generation != le.Uint64(b[offGeneration:]) {
 		err = fmt.Errorf("%w: generation %d, header says otherwise", ErrCorrupt, s.Generation)
 	}
@@ -271,6 +272,9 @@ func (st *Store) writeSlot(s *State) ([]byte, error) {
 	if s.LocalCopy != FullCopy {
 		le.PutUint32(b[offVersion:], VersionWithoutCopy)
 		b[offLocalCopy] = byte(s.LocalCopy)
+	}
+	if s.Overwritten {
+		le.PutUint32(b[offVersion:], VersionOverwritten)
 	}
 	le.PutUint32(b[offCRC:], slotCRC(b))
 	st.reserve(len(b))
