@@ -32,6 +32,8 @@ type Report struct {
 	Updates []Update `json:"updates,omitempty"`
 	Cancel  string   `json:"cancel,omitempty"` // the ID of a failback
 	Seen    string   `json:"seen,omitempty"`   // the version of the daemon's latest State
+
+	Volumes bool `json:"volumes,omitempty"` // the gateway can fail attached volumes back
 }
 
 // Update is the result or the progress of a task.

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/rights"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -50,6 +51,18 @@ func TestChoiceOfMachinesAndHomes(t *testing.T) {
 		}
 		if !errors.Is(err, c.err) || err == nil && (fmt.Sprint(homes) != c.homes || len(notes) != 1 || !strings.Contains(notes[0], "erp is left out")) {
 			t.Errorf("%+v: homes %s, notes %q, %v", c, homes, notes, err)
+		}
+	}
+}
+
+func TestVolumesNeedUpgradedNodes(t *testing.T) {
+	id := ident.NewUUID()
+	record := &rpc.MachineRecord{Home: &rpc.MachineHome{Gateway: "gw1"}, Live: &rpc.MachinePlace{Gateway: "gw2"}}
+	for level, want := range map[uint32]error{meta.LevelServing - 1: api.ErrConflict, meta.LevelServing: nil} {
+		st := &rpc.StatusReply{Level: level, Groups: []*rpc.GroupStatus{{Group: id[:], GatewayName: "gw2", Machine: record}}}
+		_, err := Components{}.addMachines(&failback.Record{}, st, []api.RunMachine{{GroupID: id.String()}}, api.FailbackScope{Machine: "v"})
+		if !errors.Is(err, want) {
+			t.Errorf("level %d: %v", level, err)
 		}
 	}
 }

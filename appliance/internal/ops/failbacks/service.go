@@ -146,6 +146,7 @@ func (s *Manager) exchange(ctx context.Context, in failback.Report) (state failb
 	if s.atNode() {
 		return s.coordinator.Exchange(ctx, failback.Caller{Name: s.c.Proc.CertName, Node: true}, in)
 	}
+	in.Volumes = true
 	report, err := json.Marshal(in)
 	if err != nil {
 		return state, err
@@ -176,7 +177,11 @@ func (s *Manager) ExchangeFailbacks(ctx context.Context, in *rpc.ExchangeFailbac
 	if err := json.Unmarshal(in.GetReport(), &report); err != nil {
 		return nil, fmt.Errorf("%w: the report of a failback: %w", rpc.ErrBadRequest, err)
 	}
-	state, err := s.coordinator.Exchange(ctx, failback.Caller{Name: in.GetGateway()}, report)
+	caller := failback.Caller{Name: in.GetGateway()}
+	state, err := s.coordinator.Exchange(ctx, caller, report)
+	if err == nil && !report.Volumes {
+		state.Orders, err = s.coordinator.WithholdVolumes(ctx, caller, state.Orders)
+	}
 	if err != nil {
 		return nil, apierr.ToRPC(err)
 	}
