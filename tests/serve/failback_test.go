@@ -1,6 +1,14 @@
 package serve
 
-import "testing"
+import (
+	"os/exec"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/tests/testenv"
+)
 
 // A plan goes to the standby site and back twice. The second failover is to an earlier point.
 //
@@ -36,4 +44,31 @@ func TestFailbackOfAnAmbiguousName(t *testing.T) {
 	s.weir(s.p1, "failover --plan ds")
 	s.refused(s.p1, "failback ds", "weir failback --plan ds", "weir failback gw1/main")
 	s.has(s.weir(s.p1, "failback gw1/main"), "waiting")
+}
+
+// A host that has never logged out of a deleted copy would log in to the next one with its old cache, so that is not served.
+//
+//weir:full-only
+func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
+	s := newSites(t)
+	s.joinSite()
+	s.serve("--force")
+	host := exec.CommandContext(t.Context(), "qemu-io", "-f", "raw", "-c", "write 2M 4k", "-c", "sleep 300000", s.uri(s.gw2, "ds"))
+	s.must(host.Start())
+	t.Cleanup(func() { _ = host.Wait() })
+	testenv.Until(t, "the host has written", func() bool {
+		sessions, _ := s.gw2.Client.Sessions(t.Context())
+		return slices.ContainsFunc(sessions, func(x api.Session) bool { return x.WrittenBytes > 0 })
+	})
+	s.must(host.Process.Signal(syscall.SIGSTOP))
+	s.must(s.gw2.Kill())
+	s.gw2 = s.start(s.gw2.Spec)
+	s.weir(s.gw1, "group restore")
+	s.shows(s.gw2, "status", "read-only")
+	s.weir(s.gw2, "group delete gw1-main --yes")
+
+	s.shows(s.p1, "failover gw1/main --serve --force --dry-run", "weir session forget ds")
+	s.weir(s.gw2, "session forget ds")
+	_, uris := s.serve("--force")
+	s.holds(uris["ds"], 1)
 }
