@@ -68,7 +68,8 @@ type templates func() (*template.Template, error)
 // which hosts wait during a takeover.
 func (s *Site) parseOnce(file string) templates {
 	return sync.OnceValues(func() (*template.Template, error) {
-		return template.New(file).Funcs(s.functions()).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html",
+		t := template.New(file).Funcs(s.functions()).Funcs(applianceFunctions(s.opt.Source.Status().Appliance))
+		return t.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html",
 			"templates/machineparts.html", "templates/timelineparts.html", path.Join("templates", file))
 	})
 }
