@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/setup/service"
 )
 
@@ -34,7 +33,7 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	}
 	m.Say("%v", err)
 	path := filepath.Join(m.Root, unsetPath)
-	asks := errors.Join(m.removeRoleConfigs(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(err.Error()), 0o644), m.network(nil, nil))
+	asks := errors.Join(m.removeRoleConfigs(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(err.Error()), 0o644), m.writeNetwork(m.networkSettings()))
 	if errors.Is(err, ErrNoSettings) || errors.Is(err, ErrNoDisk) || errors.Is(err, ErrSeed) {
 		return nil, asks
 	}
@@ -125,7 +124,7 @@ func (m *Machine) Readdress(ctx context.Context, n *Network) error {
 	if err := m.saveSettings(s); err != nil {
 		return err
 	}
-	return errors.Join(m.network(n, s.NTP), m.Run(ctx, "networkctl", "reload"))
+	return errors.Join(m.writeNetwork(s), m.Run(ctx, "networkctl", "reload"))
 }
 
 // Start reloads the network configuration and starts the services of the roles.
@@ -136,8 +135,6 @@ func (m *Machine) Start(ctx context.Context, roles []string) error {
 	}
 	return err
 }
-
-func (s *Settings) roles() []string { return slices.Sorted(maps.Keys(s.Roles)) }
 
 // lock prevents concurrent changes of the settings from the browser and the console, and returns the unlock function.
 func (m *Machine) lock() (func(), error) {
@@ -150,25 +147,10 @@ func (m *Machine) lock() (func(), error) {
 		return nil, err
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("someone else is setting up the appliance: %w", err), f.Close())
+		return nil, errors.Join(fmt.Errorf("%w: someone else is changing the settings of the appliance: %w", api.ErrConflict, err), f.Close())
 	}
 	return func() { _ = f.Close() }, nil
 }
 
 // Disk describes a disk as a candidate for the data disk.
-type Disk struct {
-	Name   string `json:"name"`
-	Reason string `json:"reason,omitempty"` // why it cannot be formatted; "" if it is empty
-}
-
-// Disks lists all disks, each with the reason why it cannot become the data disk, if any.
-func (m *Machine) Disks() []Disk {
-	names, _ := os.ReadDir(filepath.Join(m.Sys, "block"))
-	var out []Disk
-	for _, n := range names {
-		if isDisk(n.Name()) {
-			out = append(out, Disk{Name: n.Name(), Reason: m.whyNotEmpty(n.Name())})
-		}
-	}
-	return out
-}
+type Disk = api.SetupDisk

@@ -1,14 +1,21 @@
 package firstboot
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
 const (
@@ -22,6 +29,34 @@ const (
 
 // ErrNoDisk means that no usable data disk was found.
 var ErrNoDisk = errors.New("no data disk")
+
+// Disks lists all disks, and the partitions that are data disks.
+func (m *Machine) Disks() []api.SetupDisk {
+	names, _ := os.ReadDir(filepath.Join(m.Sys, "class/block"))
+	withData := m.dataDisks("")
+	disks := []api.SetupDisk{}
+	for _, n := range names {
+		dev, dir := filepath.Join(m.Dev, n.Name()), filepath.Join(m.Sys, "class/block", n.Name())
+		d := api.SetupDisk{Name: n.Name(), HasData: slices.Contains(withData, dev), Mounted: dev == m.mounted()}
+		switch {
+		case d.HasData:
+			d.Reason = "it is a data disk of Weir"
+		case !isDisk(d.Name) || attribute(dir, "partition") != "":
+			continue
+		default:
+			d.Reason = m.whyNotEmpty(d.Name)
+		}
+		sectors, _ := strconv.ParseInt(attribute(dir, "size"), 10, 64)
+		d.Bytes = sectors * 512
+		serial := cmp.Or(attribute(dir, "serial"), attribute(dir, "wwid"), attribute(dir, "device/wwid"))
+		d.Serial = strings.Join(strings.Fields(serial), " ")
+		port, _ := filepath.EvalSymlinks(filepath.Join(dir, "device"))
+		sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", cmp.Or(port, d.Name), d.Serial, d.Bytes))
+		d.ID = hex.EncodeToString(sum[:8])
+		disks = append(disks, d)
+	}
+	return disks
+}
 
 // emptyDisk returns the only empty disk. It returns ErrNoDisk if there is none or more than one.
 func (m *Machine) emptyDisk() (string, error) {

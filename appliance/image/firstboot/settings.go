@@ -5,14 +5,17 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/strict"
 	"github.com/weirstor/weir/appliance/image/slots"
 )
@@ -21,14 +24,15 @@ import (
 var ErrSeed = errors.New("settings of the appliance")
 
 // Roles lists the roles that an appliance can run. "up" is gateway and provider in one process.
-var Roles = []string{"up", "gateway", "provider"}
+var Roles = []string{roleUp, roleGateway, roleProvider}
 
 // Settings is the configuration of an appliance.
 type Settings struct {
 	Instance       string               `yaml:"instance"` // instance ID of the seed that they came from
 	Hostname       string               `yaml:"hostname,omitempty"`
 	FormatDataDisk bool                 `yaml:"format_data_disk,omitempty"` // allows formatting an empty disk
-	Network        *Network             `yaml:"network,omitempty"`          // nil: DHCP
+	Network        *Network             `yaml:"network,omitempty"`          // of all cards; nil: DHCP
+	Cards          []api.NetworkCard    `yaml:"cards,omitempty"`            // instead of Network
 	NTP            []string             `yaml:"ntp,omitempty"`              // time servers in addition to those from DHCP
 	Roles          map[string]yaml.Node `yaml:"roles"`                      // configuration of each role that runs here
 	Files          map[string]string    `yaml:"files,omitempty"`            // content by path below /etc/weir, such as certificates
@@ -102,17 +106,61 @@ func decode(b []byte) (Settings, error) {
 	return s, nil
 }
 
+// cardsFile is the entry of Files in which the saved settings keep Cards. After a rollback, an earlier release would refuse an
+// unknown key, but it accepts any file.
+const cardsFile = "appliance-network-cards.yaml"
+
 // Parse reads settings as Encode writes them.
 func Parse(b []byte) (Settings, error) {
 	s, err := decode(b)
 	if err != nil {
 		return s, err
 	}
+	if text, found := s.Files[cardsFile]; found {
+		delete(s.Files, cardsFile)
+		var cards []api.NetworkCard
+		if err := yaml.Unmarshal([]byte(text), &cards); err != nil {
+			return s, fmt.Errorf("%w: %s: %w", ErrSeed, cardsFile, err)
+		}
+		if reflect.DeepEqual(s.Network, mainNetwork(cards)) { // otherwise, an earlier release has changed the network since
+			s.Network, s.Cards = nil, cards
+		}
+	}
 	return s, s.check()
 }
 
-// Encode returns the settings in their stored form.
-func (s *Settings) Encode() ([]byte, error) { return yaml.Marshal(s) }
+// Encode returns the settings in their stored form, which all releases can read.
+func (s *Settings) Encode() ([]byte, error) {
+	if len(s.Cards) == 0 {
+		return yaml.Marshal(s)
+	}
+	cards, err := yaml.Marshal(s.Cards)
+	if err != nil {
+		return nil, err
+	}
+	stored := *s
+	stored.Network, stored.Cards = mainNetwork(s.Cards), nil
+	stored.Files = map[string]string{cardsFile: string(cards)}
+	maps.Copy(stored.Files, s.Files)
+	return yaml.Marshal(&stored)
+}
+
+// mainNetwork returns the configuration of the card with the default router, or else that of the first card.
+func mainNetwork(cards []api.NetworkCard) *Network {
+	if len(cards) == 0 {
+		return nil
+	}
+	i := slices.IndexFunc(cards, func(card api.NetworkCard) bool { return card.Gateway != "" })
+	card := cards[max(i, 0)]
+	return NetworkOf(card.Address, card.Gateway, card.DNS)
+}
+
+// clone returns a copy whose roles and network can be replaced.
+func (s *Settings) clone() *Settings {
+	c := *s
+	c.Roles = maps.Clone(s.Roles)
+	return &c
+}
 
 var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,62}[a-zA-Z0-9])?$`)
 
@@ -149,10 +197,16 @@ func (s *Settings) check() error {
 			return fmt.Errorf("%w: update_keys: %w", ErrSeed, err)
 		}
 	}
-	if s.Network != nil {
-		return s.Network.check()
+	if _, taken := s.Files[cardsFile]; taken {
+		return fmt.Errorf("%w: the file name %s is reserved", ErrSeed, cardsFile)
 	}
-	return nil
+	if s.Network == nil {
+		return checkCards(s.Cards)
+	}
+	if len(s.Cards) > 0 {
+		return fmt.Errorf("%w: give either network or cards", ErrSeed)
+	}
+	return s.Network.check()
 }
 
 // same reports whether two settings have the same encoding.
@@ -176,26 +230,4 @@ func (n *Network) check() error {
 		}
 	}
 	return nil
-}
-
-// unit returns the configuration for systemd-networkd (systemd.network(5)), including the time servers. A nil n selects
-// DHCP.
-func (n *Network) unit(ntp []string) string {
-	var b strings.Builder
-	b.WriteString("[Match]\nType=ether\n\n[Network]\n")
-	for _, server := range ntp {
-		fmt.Fprintf(&b, "NTP=%s\n", server)
-	}
-	if n == nil {
-		b.WriteString("DHCP=yes\n\n[DHCPv4]\nClientIdentifier=mac\n") // the machine ID changes at every boot
-		return b.String()
-	}
-	fmt.Fprintf(&b, "Address=%s\n", n.Address)
-	if n.Gateway != "" {
-		fmt.Fprintf(&b, "Gateway=%s\n", n.Gateway)
-	}
-	for _, d := range n.DNS {
-		fmt.Fprintf(&b, "DNS=%s\n", d)
-	}
-	return b.String()
 }

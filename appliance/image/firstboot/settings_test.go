@@ -2,7 +2,6 @@ package firstboot
 
 import (
 	"errors"
-	"strings"
 	"testing"
 )
 
@@ -29,13 +28,6 @@ func TestParseSeed(t *testing.T) {
 	}
 	if s.Instance != "i-1" || s.Hostname != "gw1" || !s.FormatDataDisk || len(s.Roles) != 2 || s.Files["certs/ca.crt"] != "a certificate\n" {
 		t.Errorf("read %+v", s)
-	}
-	if u := s.Network.unit(s.NTP); !strings.Contains(u, "NTP=10.0.0.2\nNTP=ntp.example\nAddress=10.0.0.5/24\nGateway=10.0.0.1\nDNS=10.0.0.1\n") {
-		t.Errorf("network %s", u)
-	}
-	var dhcp *Network
-	if u := dhcp.unit(s.NTP); !strings.Contains(u, "NTP=10.0.0.2\nNTP=ntp.example\nDHCP=yes") {
-		t.Errorf("without an address: %s", u)
 	}
 	b, err := s.Encode()
 	if err != nil {

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/weirstor/weir/appliance/setup/service"
 	"github.com/weirstor/weir/intercept/durable"
 )
@@ -26,6 +24,9 @@ type Machine struct {
 	Say            func(format string, args ...any)                // prints a message on the console
 	Memory         Memory                                          // nil: every boot is treated as the first
 	Wait, Quiet    time.Duration                                   // timeout for a labelled disk; time for which the disks must be stable
+
+	Addresses func(card string) []string                    // InterfaceAddresses, except in tests
+	Output    func(ctx context.Context, unit string) string // returns the last lines that a service has printed
 }
 
 // UpdateKeysName is the file below /etc/weir with the public keys that the settings trust to sign updates.
@@ -65,6 +66,9 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	}
 	if err := m.mountData(ctx, id, seed != nil && seed.FormatDataDisk); err != nil {
 		return nil, err
+	}
+	if err := m.GrowDataDisk(ctx); err != nil {
+		m.setLastError(err)
 	}
 	s, kerr := m.savedSettings()
 	if !asNew {
@@ -188,6 +192,15 @@ func (m *Machine) savedSettings() (*Settings, error) {
 	return &s, err
 }
 
+// currentSettings is savedSettings, but returns ErrNoSettings if there are none.
+func (m *Machine) currentSettings() (*Settings, error) {
+	s, err := m.savedSettings()
+	if s == nil && err == nil {
+		return nil, ErrNoSettings
+	}
+	return s, err
+}
+
 // saveSettings durably replaces the settings on the data disk.
 func (m *Machine) saveSettings(s *Settings) error {
 	b, err := s.Encode()
@@ -219,7 +232,7 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	}
 	err := errors.Join(os.MkdirAll(m.etc(""), 0o755), os.MkdirAll(m.data(), 0o755))
 	if err == nil {
-		err = errors.Join(m.network(s.Network, s.NTP), os.WriteFile(filepath.Join(m.Root, "etc/hostname"), []byte(name+"\n"), 0o644), m.Run(ctx, "hostname", name))
+		err = errors.Join(m.writeNetwork(s), os.WriteFile(filepath.Join(m.Root, "etc/hostname"), []byte(name+"\n"), 0o644), m.Run(ctx, "hostname", name))
 	}
 	if err != nil {
 		return err
@@ -232,18 +245,23 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	if err := m.trust(s.UpdateKeys); err != nil {
 		return err
 	}
-	for role, node := range s.Roles {
-		b := []byte("{}\n")
-		if node.Kind == yaml.MappingNode {
-			if b, err = yaml.Marshal(&node); err != nil {
-				return err
-			}
+	if err := m.writeRoleConfigs(s); err != nil {
+		return err
+	}
+	return m.Own(m.data())
+}
+
+func (m *Machine) writeRoleConfigs(s *Settings) error {
+	for _, role := range s.roles() {
+		text, err := s.roleFile(role)
+		if err != nil {
+			return err
 		}
-		if err := m.config(role+".yaml", b); err != nil {
+		if err := m.config(role+".yaml", text); err != nil {
 			return err
 		}
 	}
-	return m.Own(m.data())
+	return nil
 }
 
 // removeRoleConfigs removes the configuration files of all roles, so that no role starts with incomplete or outdated settings.
@@ -269,13 +287,9 @@ func (m *Machine) trust(keys []string) error {
 	return os.WriteFile(path, []byte(strings.Join(keys, "\n")+"\n"), 0o644)
 }
 
-// network writes the configuration file for systemd-networkd.
-func (m *Machine) network(n *Network, ntp []string) error {
-	path := filepath.Join(m.Root, "etc/systemd/network/10-weir.network")
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(path, []byte(n.unit(ntp)), 0o644)
+// writeRunFile replaces a file that lasts until the next boot, and that only root may read.
+func (m *Machine) writeRunFile(path string, content []byte) error {
+	return service.WriteFile(filepath.Join(m.Root, path), 0o600, content)
 }
 
 // config writes a file below /etc/weir that only the roles may read.

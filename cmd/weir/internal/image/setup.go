@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"time"
 
@@ -55,7 +56,14 @@ func logger(c *cobra.Command) func(format string, args ...any) {
 
 func thisMachine(c *cobra.Command) *firstboot.Machine {
 	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: service.Run, Own: service.Own, Say: logger(c),
-		Memory: &slots.Boot{Dir: bootDir, Run: service.Run}, Wait: diskWait, Quiet: diskQuiet}
+		Memory: &slots.Boot{Dir: bootDir, Run: service.Run}, Wait: diskWait, Quiet: diskQuiet,
+		Addresses: firstboot.InterfaceAddresses, Output: recentOutput}
+}
+
+// recentOutput returns the last lines of a service in the journal, without those of systemd.
+func recentOutput(ctx context.Context, unit string) string {
+	out, _ := exec.CommandContext(ctx, "journalctl", "-q", "-o", "cat", "-n", "30", "-t", "weir", "-u", unit).Output() // it only adds detail
+	return string(out)
 }
 
 func bootPartition() (*slots.Boot, error) {

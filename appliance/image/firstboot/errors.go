@@ -1,0 +1,38 @@
+package firstboot
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+const lastErrorPath = "run/weir/error"
+
+// inputError is an ErrSeed and an api.ErrInvalid, without their texts.
+type inputError struct{ error }
+
+func (e inputError) Unwrap() []error { return []error{ErrSeed, api.ErrInvalid, e.error} }
+
+// refuse returns an error about the user's input. field is the JSON name of the wrong field, or "".
+func refuse(field, format string, args ...any) error {
+	return api.At(field, inputError{fmt.Errorf(format, args...)})
+}
+
+// LastError returns why the last set-up or change of the settings since the boot failed, or "".
+func (m *Machine) LastError() string {
+	b, _ := os.ReadFile(filepath.Join(m.Root, lastErrorPath))
+	return string(b)
+}
+
+// setLastError logs err and keeps it for the screen. nil clears it.
+func (m *Machine) setLastError(err error) {
+	text := ""
+	if err != nil {
+		m.Say("%v", err)
+		text = fmt.Sprintf("%s: %v", time.Now().UTC().Format("2006-01-02 15:04 MST"), err)
+	}
+	_ = m.writeRunFile(lastErrorPath, []byte(text)) // the log has the error too
+}
