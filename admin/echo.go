@@ -1,7 +1,6 @@
 package admin
 
 import (
-	_ "embed"
 	"errors"
 	"net/http"
 	"net/url"
@@ -18,9 +17,6 @@ import (
 
 // This is the only file that uses the web framework.
 
-//go:embed openapi.json
-var openapiDocument []byte
-
 // handler binds the routes to the framework.
 func (s *Server) handler(logins http.Handler) http.Handler {
 	e := echo.New()
@@ -30,7 +26,11 @@ func (s *Server) handler(logins http.Handler) http.Handler {
 		e.Add(r.Method, calls.Root+echoPath(r.Path), adapt(s.dispatcher, r))
 	}
 	e.GET(calls.Root+"/openapi.json", func(c echo.Context) error {
-		return c.Blob(http.StatusOK, "application/json", openapiDocument)
+		document, err := describeAPI(c.QueryParam("results"))
+		if err != nil {
+			return err
+		}
+		return c.Blob(http.StatusOK, "application/json", document)
 	})
 	e.GET("/healthz", echo.WrapHandler(http.HandlerFunc(s.guard.healthz)))
 	e.GET("/metrics", echo.WrapHandler(metrics.Handler(s.status.get)))

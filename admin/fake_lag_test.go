@@ -14,7 +14,7 @@ func (f *fake) ExplainLag(_ context.Context, group string) (api.Lag, error) {
 		return api.Lag{}, fmt.Errorf("%w: group %q", api.ErrNotFound, group)
 	}
 	return api.Lag{Group: "main", At: time.Now(), LagSeconds: 12, Behind: true, Bottleneck: api.LagLink, Reason: "the link",
-		Stages: []api.LagStage{{Stage: "link", Seconds: 50, Share: 0.8}}}, nil
+		Stage: "link", Stages: []api.LagStage{{Stage: "link", Seconds: 50, Share: 0.8}}}, nil
 }
 
 func (f *fake) Alerts() api.Alerts {

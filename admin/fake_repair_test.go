@@ -9,8 +9,9 @@ import (
 
 func (f *fake) RepairDisk(_ context.Context, id string, report func(api.Progress)) (api.DiskRepair, error) {
 	report(api.Progress{What: "repairing"})
-	return api.DiskRepair{Found: api.DiskReport{Disk: api.Disk{ID: id}, Differ: []api.Range{{Off: 4096, Len: 512}}},
-		After: &api.DiskReport{Equal: true}, Saved: "/srv/saved"}, nil
+	disk := api.Disk{ID: id, Kind: "raw", State: "clean"}
+	return api.DiskRepair{Found: api.DiskReport{Disk: disk, Differ: []api.Range{{Off: 4096, Len: 512}}},
+		After: &api.DiskReport{Disk: disk, Equal: true}, Saved: "/srv/saved"}, nil
 }
 
 func TestRepairDiskOverTheWire(t *testing.T) {

@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/getkin/kin-openapi/openapi3"
 
@@ -42,6 +43,14 @@ func TestOpenAPIDocument(t *testing.T) {
 	if err := doc.Validate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	for name, schema := range doc.Components.Schemas {
+		for _, field := range []string{"state", "stage", "phase"} {
+			p := schema.Value.Properties[field]
+			if p != nil && p.Value.Type.Is("string") && len(p.Value.Enum) == 0 {
+				t.Errorf("the field %s of %s needs an enum tag", field, name)
+			}
+		}
+	}
 }
 
 type object = map[string]any
@@ -49,6 +58,12 @@ type object = map[string]any
 // document describes routes as OpenAPI 3.1.
 func document(routes []*calls.Spec) object {
 	s := &schemas{byName: object{}}
+	for _, r := range routes {
+		if r.Out != nil {
+			s.of(r.Out)
+		}
+	}
+	requests := &schemas{byName: object{}, responses: s}
 	paths := object{}
 	for _, r := range routes {
 		item, _ := paths[r.Path].(object)
@@ -56,17 +71,55 @@ func document(routes []*calls.Spec) object {
 			item = object{}
 			paths[r.Path] = item
 		}
-		item[strings.ToLower(r.Method)] = operation(s, r)
+		item[strings.ToLower(r.Method)] = operation(s, requests, r)
 	}
 	s.of(reflect.TypeFor[api.Progress]())
+	maps.Copy(s.byName, requests.byName)
+	var tagList []object
+	for _, tag := range tags {
+		tagList = append(tagList, object{"name": tag.name, "description": tag.description})
+	}
 	return object{
 		"openapi":    "3.1.0",
-		"info":       object{"title": "Weir", "version": "1", "description": "Storage-appliance gateway and its provider cluster."},
+		"info":       object{"title": "Weir", "version": "1", "description": introduction, "license": object{"name": "Apache-2.0"}},
+		"tags":       tagList,
 		"servers":    []object{{"url": calls.Root}},
 		"security":   []object{{"token": []string{}}, {"session": []string{}}},
 		"paths":      paths,
 		"components": object{"schemas": s.byName, "securitySchemes": securitySchemes()},
 	}
+}
+
+const introduction = "Storage-appliance gateway and its provider cluster. A long call can also respond with a job or a stream of events, " +
+	"if a header asks for that. To generate a client in which each call has one result type, use " + calls.Root + "/openapi.json?results=direct."
+
+// tags group the operations by the segments of their paths.
+var tags = []struct{ name, description, segments string }{
+	{"appliance", "Set-up and maintenance of an appliance", "appliance setup system"},
+	{"volumes", "Volumes, and the hosts that attach them", "volumes sessions"},
+	{"groups", "Consistency groups and their replication", "groups seeds"},
+	{"snapshots", "Recovery points, snapshots and clones", "snapshots snapshot-at schedules moments clones pins"},
+	{"disks", "Standby disks", "disks disk-candidates"},
+	{"machines", "Protected VMs and servers", "machines protections vms"},
+	{"recovery", "Migration, failover, failback and recovery plans", "migration failback failbacks failovers recovery"},
+	{"cluster", "The provider cluster, and checks of its data", "cluster index scrub verify"},
+	{"pair", "Two gateways that mirror each other", "pair"},
+	{"monitoring", "Status, alerts and diagnosis", "status alerts events report trace support-bundle"},
+	{"jobs", "Long calls that run in the background", "jobs"},
+	{"administration", "Users, API tokens, the audit log and the configuration backup", "users me tokens audit backup"},
+}
+
+// tagOf chooses a tag by the first segment of a path. Below a group, the segment after the group's name takes precedence.
+func tagOf(path string) string {
+	for _, rest := range []string{strings.TrimPrefix(path, "/groups/{group}/"), path[1:]} {
+		segment, _, _ := strings.Cut(rest, "/")
+		for _, tag := range tags {
+			if slices.Contains(strings.Fields(tag.segments), segment) {
+				return tag.name
+			}
+		}
+	}
+	panic("add the first segment of " + path + " to tags")
 }
 
 func securitySchemes() object {
@@ -79,8 +132,9 @@ func securitySchemes() object {
 	}
 }
 
-func operation(s *schemas, r *calls.Spec) object {
-	op := object{"operationId": r.ID, "summary": r.Summary, "x-weir-role": r.Role, "responses": responses(s, r.Status, r.Out, r.Long || r.Follows)}
+func operation(s, requests *schemas, r *calls.Spec) object {
+	op := object{"operationId": r.ID, "summary": r.Summary, "x-weir-role": r.Role, "tags": []string{tagOf(r.Path)},
+		"responses": responses(s, r.Status, r.Out, r.Long || r.Follows)}
 	if r.Long {
 		op["responses"].(object)["202"] = object{"description": "begun as a job, with Prefer: respond-async",
 			"headers": object{"Location": object{"description": "the job", "schema": object{"type": "string"}}},
@@ -91,7 +145,11 @@ func operation(s *schemas, r *calls.Spec) object {
 	}
 	var params []object
 	for _, p := range r.Params {
-		params = append(params, parameter(p.Name, p.In, object{"type": p.Kind}, p.Doc))
+		param := parameter(p.Name, p.In, object{"type": p.Kind}, p.Doc)
+		if p.Required() {
+			param["required"] = true
+		}
+		params = append(params, param)
 	}
 	if r.State != nil {
 		params = append(params, parameter("If-Match", "header", object{"type": "string"}, "ETag of what is to be changed; 412 when it is not so any more"))
@@ -110,16 +168,13 @@ func operation(s *schemas, r *calls.Spec) object {
 		op["requestBody"] = object{"required": true, "content": object{"application/octet-stream": object{}}}
 	}
 	if r.Body != nil {
-		op["requestBody"] = object{"required": true, "content": jsonBody(s.of(r.Body))}
+		op["requestBody"] = object{"required": true, "content": jsonBody(requests.of(r.Body))}
 	}
 	return op
 }
 
 func parameter(name, in string, schema object, doc string) object {
 	p := object{"name": name, "in": in, "schema": schema}
-	if in == "path" {
-		p["required"] = true
-	}
 	if doc != "" {
 		p["description"] = doc
 	}
@@ -145,88 +200,4 @@ func responses(s *schemas, status int, body reflect.Type, stream bool) object {
 
 func jsonBody(schema object) object {
 	return object{"application/json": object{"schema": schema}}
-}
-
-// schemas collects the named types as JSON Schema 2020-12.
-type schemas struct {
-	byName object
-}
-
-func (s *schemas) of(t reflect.Type) object {
-	switch {
-	case t == reflect.TypeFor[json.RawMessage]():
-		return object{}
-	case t == reflect.TypeFor[time.Time]():
-		return object{"type": "string", "format": "date-time"}
-	case t.Kind() == reflect.Pointer:
-		return s.of(t.Elem())
-	case t == reflect.TypeFor[[]byte]():
-		return object{"type": "string", "format": "byte"}
-	case t.Kind() == reflect.Slice:
-		return object{"type": "array", "items": s.of(t.Elem())}
-	case t.Kind() == reflect.Map:
-		return object{"type": "object", "additionalProperties": s.of(t.Elem())}
-	case t.Kind() == reflect.Struct:
-		if _, known := s.byName[t.Name()]; !known {
-			s.byName[t.Name()] = object{} // breaks cycles
-			s.byName[t.Name()] = s.structure(t)
-		}
-		return object{"$ref": "#/components/schemas/" + t.Name()}
-	}
-	return scalar(t)
-}
-
-func scalar(t reflect.Type) object {
-	switch t.Kind() {
-	case reflect.Bool:
-		return object{"type": "boolean"}
-	case reflect.String:
-		return object{"type": "string"}
-	case reflect.Float64:
-		return object{"type": "number"}
-	case reflect.Int, reflect.Int64:
-		return object{"type": "integer", "format": "int64"}
-	case reflect.Uint32, reflect.Uint64:
-		return object{"type": "integer", "minimum": 0}
-	}
-	panic("no schema for " + t.String())
-}
-
-func (s *schemas) structure(t reflect.Type) object {
-	props := object{}
-	required := []string{}
-	for _, f := range reflect.VisibleFields(t) {
-		name, opts, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "-" {
-			continue
-		}
-		p := s.of(f.Type)
-		if f.Anonymous { // JSON has the fields of an embedded struct in its place
-			continue
-		}
-		if doc := f.Tag.Get("doc"); doc != "" {
-			p["description"] = doc
-		}
-		if values := f.Tag.Get("enum"); values != "" {
-			p["enum"] = enum(f.Type, values)
-		}
-		props[name] = p
-		if opts == "" {
-			required = append(required, name)
-		}
-	}
-	return object{"type": "object", "properties": props, "required": required, "additionalProperties": false}
-}
-
-func enum(t reflect.Type, values string) []any {
-	var out []any
-	for v := range strings.SplitSeq(values, ",") {
-		if t.Kind() == reflect.String {
-			out = append(out, v)
-			continue
-		}
-		var n json.Number = json.Number(v)
-		out = append(out, n)
-	}
-	return out
 }

@@ -96,6 +96,10 @@ func statementsOf(t *testing.T, file string) map[string]bool {
 			if !strings.HasSuffix(path, " description") && !strings.HasSuffix(path, " summary") {
 				all[fmt.Sprint(path, " = ", v)] = true
 			}
+			// The variant of a schema for requests accepts everything that the schema does.
+			if strings.HasSuffix(path, " $ref") {
+				all[strings.TrimSuffix(fmt.Sprint(path, " = ", v), inputSuffix)] = true
+			}
 		}
 	}
 	walk("", document)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs missing dependencies: the Debian packages of tests/packages.txt or of another list, then the two npm packages of
+# Installs missing dependencies: the Debian packages of tests/packages.txt or of another list, then the npm packages of
 # tests/browser/package-lock.json. Does nothing when all are present.
 set -eu
 list=${1:-$(dirname "$0")/packages.txt} # another list: its packages, and nothing else

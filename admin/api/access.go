@@ -9,14 +9,14 @@ import (
 // Access says who may attach a volume. If it has no entries, everybody may. A client must match every kind of entry that its
 // protocol can check. If a protocol can check none of the kinds that are set, the volume is closed to that protocol.
 type Access struct {
-	Hosts      []AccessEntry `json:"hosts" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
-	Initiators []AccessEntry `json:"initiators" doc:"iSCSI names; iSCSI"`
-	Users      []AccessUser  `json:"users" doc:"CHAP names; iSCSI"`
+	Hosts      []AccessEntry `json:"hosts" request:"optional" doc:"addresses and networks, and unix for the Unix sockets; NBD and iSCSI"`
+	Initiators []AccessEntry `json:"initiators" request:"optional" doc:"iSCSI names; iSCSI"`
+	Users      []AccessUser  `json:"users" request:"optional" doc:"CHAP names; iSCSI"`
 	Mutual     *AccessUser   `json:"mutual,omitempty" doc:"the target's own name and secret, for mutual CHAP"`
-	TLS        []AccessEntry `json:"tls" doc:"names in client certificates; NBD"`
-	ReadOnly   bool          `json:"read_only" doc:"nobody may write"`
-	Sharing    bool          `json:"sharing" doc:"several clients may write at a time"`
-	Revision   uint64        `json:"revision" doc:"increases with each change; in a request, it must be the current revision or 0"`
+	TLS        []AccessEntry `json:"tls" request:"optional" doc:"names in client certificates; NBD"`
+	ReadOnly   bool          `json:"read_only" request:"optional" doc:"nobody may write"`
+	Sharing    bool          `json:"sharing" request:"optional" doc:"several clients may write at a time"`
+	Revision   uint64        `json:"revision" request:"optional" doc:"increases with each change; in a request, it must be the current revision or 0"`
 	LocalOnly  bool          `json:"local_only,omitempty" doc:"other computers are refused, because the copy of a protected machine has no rules, or the rules of a restored volume are lost; ignored in a request"`
 
 	RequireAuth *bool `json:"require_auth,omitempty" doc:"if there are users or tls entries, a protocol that can check neither is closed; absent in a request: unchanged"`

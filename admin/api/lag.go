@@ -26,7 +26,7 @@ type Lag struct {
 	DirtyingBytes  float64    `json:"dirtying_bytes_per_second" doc:"recent rate of the hosts' writes"`
 	DrainingBytes  float64    `json:"draining_bytes_per_second" doc:"recent rate at which the hosts' writes were committed"`
 	Stages         []LagStage `json:"stages" doc:"in the order in which an epoch goes through them; their seconds add up to the window"`
-	Stage          string     `json:"stage" doc:"what replication is doing now"`
+	Stage          string     `json:"stage" enum:"connecting,idle,packaging,gateway_disk,sending,link,provider_disk,quorum" doc:"what replication is doing now"`
 	StageSeconds   float64    `json:"stage_seconds" doc:"since when"`
 	PackagingCPU   float64    `json:"packaging_cpu_seconds" doc:"processor time of packaging in the window"`
 	QueuedBytes    int64      `json:"queued_bytes" doc:"bytes that the kernel has buffered for the link"`

@@ -4,7 +4,7 @@ import "time"
 
 // JoinTokenCreate is the request for a join token.
 type JoinTokenCreate struct {
-	Role    string `json:"role" doc:"role of the new member: node, gateway or operator"`
+	Role    string `json:"role" enum:"node,gateway,operator" doc:"role of the new member"`
 	Name    string `json:"name,omitempty" doc:"name that it must have; any when absent"`
 	Seconds int64  `json:"seconds" doc:"how long the token is valid"`
 }
@@ -13,7 +13,7 @@ type JoinTokenCreate struct {
 type JoinToken struct {
 	ID      string    `json:"id"`
 	Token   string    `json:"token,omitempty" doc:"the token to give to the new member; returned only when it is created"`
-	Role    string    `json:"role"`
+	Role    string    `json:"role" enum:"node,gateway,operator"`
 	Name    string    `json:"name,omitempty" doc:"name that the machine must have"`
 	Issuer  string    `json:"issuer,omitempty"`
 	Expires time.Time `json:"expires"`
@@ -44,5 +44,5 @@ type PlacementGroup struct {
 type Autopilot struct {
 	Cleanup      bool  `json:"cleanup"`
 	GraceSeconds int64 `json:"grace_seconds" doc:"how long a node must be unreachable before it is removed; at least 60"`
-	Keep         int64 `json:"keep" doc:"minimum number of nodes to keep; 0: the number of replicas"`
+	Keep         int64 `json:"keep" request:"optional" doc:"minimum number of nodes to keep; 0: the number of replicas"`
 }

@@ -88,7 +88,7 @@ func (c PlanCheck) String() string {
 
 // PlanSet is the request to create or replace a recovery plan.
 type PlanSet struct {
-	Source string        `json:"source" doc:"the plan file, in YAML or JSON"`
+	Source string        `json:"source" request:"optional" doc:"the plan file, in YAML or JSON"`
 	Plan   *RecoveryPlan `json:"plan,omitempty" doc:"used if source is empty: the node writes the file, without the machines that are marked as other. A draft has both fields"`
 }
 

@@ -22,7 +22,7 @@ type SiteReport struct {
 type ReportMachine struct {
 	Name        string       `json:"name"`
 	Host        string       `json:"host" doc:"the gateway or node at which it runs"`
-	State       MachineState `json:"state"`
+	State       MachineState `json:"state" enum:"protected,overdue,at-risk,unprotected,failed-over,moved,two-copies,retired,unknown"`
 	Loss        Loss         `json:"loss" doc:"what a failover would lose"`
 	LastDrill   string       `json:"last_drill,omitempty" enum:"passed,started,failed,skipped"`
 	Drilled     time.Time    `json:"drilled,omitzero"`

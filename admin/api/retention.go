@@ -13,12 +13,12 @@ import (
 // minutes, hours, days, weeks (from Monday), months and years that have points, in UTC. If all fields are 0, everything is kept.
 // Named and locked points, the head, and points that a standby disk holds or that are served are always kept.
 type Retention struct {
-	Last    uint32 `json:"keep_last" doc:"0 is stored as 1 if another part is not 0"`
-	Hourly  uint32 `json:"keep_hourly"`
-	Daily   uint32 `json:"keep_daily"`
-	Weekly  uint32 `json:"keep_weekly"`
-	Monthly uint32 `json:"keep_monthly"`
-	Yearly  uint32 `json:"keep_yearly"`
+	Last    uint32 `json:"keep_last" request:"optional" doc:"0 is stored as 1 if another part is not 0"`
+	Hourly  uint32 `json:"keep_hourly" request:"optional"`
+	Daily   uint32 `json:"keep_daily" request:"optional"`
+	Weekly  uint32 `json:"keep_weekly" request:"optional"`
+	Monthly uint32 `json:"keep_monthly" request:"optional"`
+	Yearly  uint32 `json:"keep_yearly" request:"optional"`
 
 	Minutely uint32 `json:"keep_minutely,omitempty"`
 }

@@ -5,10 +5,10 @@ import "time"
 // Certificate is a certificate that the cluster has seen or issued. A renewed certificate counts as the same one.
 type Certificate struct {
 	Name   string    `json:"name"`
-	Role   string    `json:"role" doc:"node, gateway or operator"`
+	Role   string    `json:"role" enum:"node,gateway,operator"`
 	Key    string    `json:"key_sha256" doc:"fingerprint of its public key"`
 	Issued time.Time `json:"issued"`
-	State  string    `json:"state" doc:"accepted; removed: of a node that may join again for an hour; revoked"`
+	State  string    `json:"state" enum:"accepted,removed,revoked" doc:"removed: of a node that may join again for an hour"`
 	Since  time.Time `json:"since,omitzero" doc:"when it was removed or revoked"`
 }
 

@@ -12,6 +12,7 @@
 //	a field Body     as JSON
 //
 // A query parameter has a doc tag and may be required. An integer may have a default (used when it is absent or 0), a min and a max.
+// A field of the body is required unless it has omitempty, omitzero or the tag request:"optional". A state needs an enum tag.
 // The input for a list that can grow embeds Page, and the response has Items and Next.
 //
 // A declaration that is inconsistent, or that changes a resource without naming its State, panics at startup.

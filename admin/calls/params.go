@@ -24,6 +24,9 @@ type Param struct {
 	preset, least, most int64 // default, minimum and maximum of an integer; 0 means none
 }
 
+// Required reports whether every request must have the parameter.
+func (p Param) Required() bool { return p.required || p.In == "path" }
+
 var kinds = map[reflect.Type]string{
 	reflect.TypeFor[string](): "string", reflect.TypeFor[[]string](): "string", reflect.TypeFor[map[string]string](): "string",
 	reflect.TypeFor[time.Time](): "string", reflect.TypeFor[bool](): "boolean", reflect.TypeFor[int](): "integer", reflect.TypeFor[int64](): "integer",

@@ -5,6 +5,8 @@
 // its output what it does (lib.mjs): each step becomes a subtest. What a scenario has to know, addresses and process
 // ids, it gets as JSON in WEIR_SCENARIO. Screenshots of every step are left in build/browser.
 //
-// node and chromium are Debian packages; `npm ci`, which tests/install.sh calls, brings the two packages of
+// client/ has a TypeScript program that uses a client generated from the OpenAPI document.
+//
+// node and chromium are Debian packages; `npm ci`, which tests/install.sh calls, brings the packages of
 // package-lock.json. No browser is downloaded.
 package browser
