@@ -202,7 +202,7 @@ func ParseDisk(s string) (Disk, error) {
 // The kinds and policies of disks.
 var (
 	DiskKinds    = []string{"raw", "block", "nbd"}
-	DiskPolicies = []string{"refuse", "resync", "overwrite"}
+	DiskPolicies = []string{"refuse", "resync", "overwrite", "erase"}
 )
 
 // UnmarshalYAML implements yaml.Unmarshaler. It accepts a mapping, or a string in the syntax of ParseDisk.

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/admin/forecast"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/intercept/vfs/reserve"
+	"github.com/weirstor/weir/raftstore/disk"
 )
 
 // Place is a file or directory to which the daemon writes. Devices, network addresses and missing files are ignored.
@@ -24,7 +25,9 @@ func Configured(c config.Config) []Place {
 	places := []Place{{c.Data, api.SpaceData}, {filepath.Join(c.Data, "groups"), api.SpaceData}, {filepath.Join(c.Data, "provider"), api.SpaceData},
 		{filepath.Join(c.Data, "clones"), api.SpaceClones}, {c.Scratch, api.SpaceScratch}}
 	for _, path := range c.DiskPlaces {
-		places = append(places, Place{path, api.SpaceStandby})
+		if path != disk.WholeDisks {
+			places = append(places, Place{path, api.SpaceStandby})
+		}
 	}
 	return places
 }

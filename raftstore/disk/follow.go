@@ -56,7 +56,7 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 			return err
 		}
 	case phaseConflict:
-		if d.spec.Policy == Refuse {
+		if d.policy() == Refuse {
 			return d.conflict(d.side.From, d.side.Blocks, "found earlier")
 		}
 		return d.resync(ctx, v, newest)
@@ -75,6 +75,17 @@ func (d *Disk) follow(ctx context.Context, v Volume) error {
 	return d.apply(ctx, v, newest)
 }
 
+// policy returns the policy that applies to an open disk at present. It is never Erase.
+func (d *Disk) policy() Policy {
+	switch {
+	case d.spec.Policy != Erase:
+		return d.spec.Policy
+	case d.records.markerExists:
+		return Refuse
+	}
+	return Resync
+}
+
 // adopt starts using a disk that has no sidecar. A disk that is all zero is treated as new.
 func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	d.status.set(func(s *Status) { s.State = Checking })
@@ -83,7 +94,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	if err != nil {
 		return err
 	}
-	if d.spec.Kind == Block && d.spec.Policy == Resync && size >= newest.Size() {
+	if d.spec.Kind == Block && d.policy() == Resync && size >= newest.Size() {
 		// A device cannot report holes, but it can be zeroed cheaply, and this policy discards its content anyway.
 		// After a crash the disk is adopted again.
 		data, err := pointBlocks(ctx, v, newest)
@@ -99,7 +110,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 	}
 	var blocks ranges.Set
 	if !d.created {
-		if blocks, err = d.copier.content(ctx, size, d.spec.Policy == Refuse); err != nil {
+		if blocks, err = d.copier.content(ctx, size, d.policy() == Refuse); err != nil {
 			return err
 		}
 	}
@@ -108,7 +119,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 		d.needsFullCheck, d.watch.whole = false, true
 		d.side = d.newSidecar(phaseClean, mark{Known: true, Size: size}, mark{})
 		return d.apply(ctx, v, newest)
-	case d.spec.Policy == Refuse:
+	case d.policy() == Refuse:
 		return d.conflict(mark{}, blocks, "not empty")
 	}
 	return d.resync(ctx, v, newest)
@@ -118,7 +129,7 @@ func (d *Disk) adopt(ctx context.Context, v Volume, newest Content) error {
 func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 	from, err := d.currentContent(v)
 	if errors.Is(err, ErrPointDeleted) {
-		if d.spec.Policy == Refuse {
+		if d.policy() == Refuse {
 			return fmt.Errorf("%w: its point %v is no longer stored, so its content cannot be checked; "+
 				"the policy resync or overwrite brings it up to date", ErrConflict, d.side.From.Point)
 		}
@@ -133,7 +144,7 @@ func (d *Disk) apply(ctx context.Context, v Volume, to Content) error {
 		return err
 	}
 	if len(p.foreign) > 0 {
-		if d.spec.Policy == Refuse {
+		if d.policy() == Refuse {
 			return d.conflict(d.side.From, p.foreign, "checked before an apply")
 		}
 		return d.resync(ctx, v, to)
@@ -260,7 +271,7 @@ func (d *Disk) redo(ctx context.Context, v Volume, newest Content) error {
 	}
 	from, err := d.currentContent(v)
 	if errors.Is(err, ErrPointDeleted) || !d.side.From.Known {
-		if d.spec.Policy == Refuse {
+		if d.policy() == Refuse {
 			return fmt.Errorf("%w: it was left between points %v and %v, which are no longer stored; the policy resync or "+
 				"overwrite brings it up to date", ErrConflict, d.side.From.Point, d.side.To.Point)
 		}
@@ -305,7 +316,7 @@ func (d *Disk) resyncWithin(ctx context.Context, to Content, blocks ranges.Set) 
 	if err != nil {
 		return err
 	}
-	if d.spec.Policy == Overwrite {
+	if d.policy() == Overwrite {
 		if _, err := d.records.save(ctx, d.backing, p.blocks); err != nil {
 			return err
 		}
@@ -337,7 +348,7 @@ func (d *Disk) recheck(ctx context.Context, v Volume) (differs bool, err error) 
 	switch {
 	case len(p.blocks) == 0:
 		return false, d.compared()
-	case d.spec.Policy == Refuse:
+	case d.policy() == Refuse:
 		d.needsFullCheck, d.left = false, ident.UUID{}
 		return false, d.conflict(d.side.From, p.blocks, "another program has written to it")
 	}

@@ -20,6 +20,11 @@ var ErrPlace = errors.New("not a place for disks")
 // noPlaces, as the only entry of the list, means that the node allows no disks.
 const noPlaces = "off"
 
+// WholeDisks, as an entry of the list, allows the names in /dev/disk/by-id of the whole disks that the operating system does not use.
+// Listing that directory instead would also allow the unmounted partitions of the system's disk. It has the form of a path, so
+// that a node still starts after a rollback to a release that does not know it.
+const WholeDisks = "/dev/whole-disks"
+
 // Allowlist is the allowlist of paths and NBD servers where a node may keep disks. Gateways choose the locations of disks,
 // and must not be able to reach the rest of the machine that way. The zero Allowlist means that no list is configured.
 // Allowlist is safe for concurrent use.
@@ -27,9 +32,12 @@ type Allowlist struct {
 	listed  []string
 	paths   []string       // directories, files and devices
 	servers []client.Place // an empty Export allows all exports of the server
+
+	wholeDisks bool
+	root       string // the prefix of /sys, /dev and /proc; empty except in tests
 }
 
-// ParseAllowlist reads a list of absolute paths and NBD URIs, or the one word "off". A nil list means that no list is configured.
+// ParseAllowlist reads a list of absolute paths, NBD URIs and WholeDisks, or the one word "off". A nil list means that no list is configured.
 // An empty one allows nothing, like "off".
 func ParseAllowlist(list []string) (Allowlist, error) {
 	if list != nil && len(list) == 0 {
@@ -39,6 +47,8 @@ func ParseAllowlist(list []string) (Allowlist, error) {
 	for _, entry := range list {
 		switch {
 		case entry == noPlaces && len(list) == 1:
+		case entry == WholeDisks:
+			p.wholeDisks = true
 		case filepath.IsAbs(entry):
 			p.paths = append(p.paths, filepath.Clean(entry))
 		case strings.Contains(entry, "://"):
@@ -95,7 +105,20 @@ func (p Allowlist) AllowPath(path string) error {
 	if len(p.listed) == 0 || filepath.IsAbs(path) && filepath.Clean(path) == path && p.contain(path) {
 		return refuseStateFile(path)
 	}
+	if p.wholeDisks && filepath.Dir(path) == p.root+stableNames {
+		return p.allowWholeDisk(path)
+	}
 	return p.refuse(path)
+}
+
+func (p Allowlist) allowWholeDisk(name string) error {
+	if _, err := os.Stat(name); err != nil {
+		return fmt.Errorf("%w: the disk %s is not attached to the node", ErrPlace, name)
+	}
+	if !slices.ContainsFunc(attachedDisks(p.root), func(d attachedDisk) bool { return slices.Contains(d.names, name) }) {
+		return fmt.Errorf("%w: %s is not a whole, writable disk, or the node's operating system uses it", ErrPlace, name)
+	}
+	return nil
 }
 
 func (p Allowlist) refuse(place string) error {

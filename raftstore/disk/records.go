@@ -65,9 +65,12 @@ var ErrNoFile = errors.New("the disk's file is gone")
 // sidecar cannot serve that purpose: it disappears together with the disk when their file system is not mounted.
 func (r *records) markerPath() string { return r.fs.PathJoin(r.dir, r.spec.ID.String()+".shown") }
 
-// everHeldPoint reports whether a raw disk has ever held a point.
+// keepsMarker reports whether the disk has a marker. Under policy Erase, a lost sidecar must not lead to a second erasure.
+func (r *records) keepsMarker() bool { return r.spec.Kind == Raw || r.spec.Policy == Erase }
+
+// everHeldPoint reports whether a disk with a marker has ever held a point.
 func (r *records) everHeldPoint() (bool, error) {
-	if r.spec.Kind != Raw {
+	if !r.keepsMarker() {
 		return false, nil
 	}
 	_, err := r.fs.Stat(r.markerPath())
@@ -83,7 +86,7 @@ func (r *records) everHeldPoint() (bool, error) {
 
 // writeMarker writes the marker at markerPath. It must be called before the disk is marked clean.
 func (r *records) writeMarker() error {
-	if r.spec.Kind != Raw || r.markerExists {
+	if !r.keepsMarker() || r.markerExists {
 		return nil
 	}
 	err := durable.WriteFile(r.fs, r.markerPath(), r.markerPath()+".tmp", []byte(r.spec.Place+"\n"))

@@ -34,10 +34,10 @@ func (d *Disk) regroup(ctx context.Context, v Volume, to Content) error {
 	}
 	intact := d.side.Phase == phaseClean && state == was.State
 	foreign := !intact && (d.needsFullCheck || d.side.Phase == phaseConflict || was.State != leaf.State{})
-	if foreign && d.spec.Policy == Refuse && len(p.blocks) > 0 {
+	if foreign && d.policy() == Refuse && len(p.blocks) > 0 {
 		return d.conflict(markOf(to), p.blocks, "another program wrote to it before its volume moved to this group")
 	}
-	if !intact && d.spec.Policy != Resync {
+	if !intact && d.policy() != Resync {
 		if _, err := d.records.save(ctx, d.backing, p.blocks); err != nil {
 			return err
 		}

@@ -83,7 +83,7 @@ func (d *Disk) scrubStep(ctx context.Context, v Volume, c Content, first, count 
 		return err
 	}
 	d.watch.checkExclusive()
-	if d.spec.Policy == Refuse && (!d.watch.whole || d.watch.seen == (stamp{}) || d.watch.touched()) {
+	if d.policy() == Refuse && (!d.watch.whole || d.watch.seen == (stamp{}) || d.watch.touched()) {
 		d.needsFullCheck, r.Differs = true, true
 		d.status.markUnverified()
 		return errScrubEnded

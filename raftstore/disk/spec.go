@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -34,6 +35,7 @@ const (
 	Refuse    Policy = "refuse"    // leave the disk untouched and report a conflict; the default
 	Resync    Policy = "resync"    // compare the whole disk with the newest point and rewrite the differences
 	Overwrite Policy = "overwrite" // like Resync, but first save the overwritten blocks, which are kept until released
+	Erase     Policy = "erase"     // Resync until the disk has held a point, and Refuse from then on; not for files
 )
 
 // Spec describes one disk of this node.
@@ -55,8 +57,10 @@ func (s Spec) Valid() error {
 		return fmt.Errorf("%w: kind %q must be one of raw, block, nbd", ErrSpec, s.Kind)
 	case s.Place == "":
 		return fmt.Errorf("%w: no place", ErrSpec)
-	case s.Policy != "" && s.Policy != Refuse && s.Policy != Resync && s.Policy != Overwrite:
-		return fmt.Errorf("%w: policy %q must be one of refuse, resync, overwrite", ErrSpec, s.Policy)
+	case s.Policy == Erase && s.Kind == Raw:
+		return fmt.Errorf("%w: the policy erase is only for devices and exports; delete the file instead", ErrSpec)
+	case !slices.Contains([]Policy{"", Refuse, Resync, Overwrite, Erase}, s.Policy):
+		return fmt.Errorf("%w: policy %q must be one of refuse, resync, overwrite, erase", ErrSpec, s.Policy)
 	}
 	return nil
 }

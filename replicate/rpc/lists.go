@@ -73,6 +73,7 @@ var listLimits = map[string]int{
 	"CallPolicy.exempt":         MaxPolicyEntries,
 	"GroupPolicy.exempt":        MaxPolicyEntries,
 	"PlacementReply.moving":     MaxGroups,
+	"DisksReply.candidates":     1 << 16,
 	"DisksReply.disks":          1 << 16,
 	"GroupReport.pinned":        1 << 16,
 	"PinsReply.pins":            1 << 16,

@@ -3089,7 +3089,9 @@ type DisksRequest struct {
 	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Since         uint64                 `protobuf:"fixed64,2,opt,name=since,proto3" json:"since,omitempty"` // since and watch work as in StatusRequest
 	Watch         bool                   `protobuf:"varint,3,opt,name=watch,proto3" json:"watch,omitempty"`
-	Inspect       *Disk                  `protobuf:"bytes,4,opt,name=inspect,proto3" json:"inspect,omitempty"` // a disk that the caller is about to add; the reply then has only the field place
+	Inspect       *Disk                  `protobuf:"bytes,4,opt,name=inspect,proto3" json:"inspect,omitempty"`                         // a disk that the caller is about to add; the reply then has only the field place
+	Candidates    bool                   `protobuf:"varint,5,opt,name=candidates,proto3" json:"candidates,omitempty"`                  // the reply then has only the field candidates; nodes before release 0.6.0 send none
+	ForGateway    string                 `protobuf:"bytes,6,opt,name=for_gateway,json=forGateway,proto3" json:"for_gateway,omitempty"` // in a request for candidates that a node forwards: the gateway that has asked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3152,6 +3154,89 @@ func (x *DisksRequest) GetInspect() *Disk {
 	return nil
 }
 
+func (x *DisksRequest) GetCandidates() bool {
+	if x != nil {
+		return x.Candidates
+	}
+	return false
+}
+
+func (x *DisksRequest) GetForGateway() string {
+	if x != nil {
+		return x.ForGateway
+	}
+	return ""
+}
+
+// DiskCandidate is a disk or a directory of a node that its setting disk_places allows for standby disks.
+type DiskCandidate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Place         string                 `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"` // disk.CandidateState
+	Size          int64                  `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`  // bytes of a disk, or available in a directory
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskCandidate) Reset() {
+	*x = DiskCandidate{}
+	mi := &file_provider_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskCandidate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskCandidate) ProtoMessage() {}
+
+func (x *DiskCandidate) ProtoReflect() protoreflect.Message {
+	mi := &file_provider_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskCandidate.ProtoReflect.Descriptor instead.
+func (*DiskCandidate) Descriptor() ([]byte, []int) {
+	return file_provider_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *DiskCandidate) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DiskCandidate) GetPlace() string {
+	if x != nil {
+		return x.Place
+	}
+	return ""
+}
+
+func (x *DiskCandidate) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *DiskCandidate) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 // Place describes the file, device or export of a disk that has not been added. Nodes before release 0.4.0 do not send it.
 type Place struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3166,7 +3251,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3263,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[44]
+	mi := &file_provider_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3276,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{44}
+	return file_provider_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Place) GetUse() uint32 {
@@ -3235,13 +3320,14 @@ type DisksReply struct {
 	Edition       uint64                 `protobuf:"fixed64,2,opt,name=edition,proto3" json:"edition,omitempty"` // edition and changes work as in StatusReply
 	Changes       bool                   `protobuf:"varint,3,opt,name=changes,proto3" json:"changes,omitempty"`
 	Place         *Place                 `protobuf:"bytes,4,opt,name=place,proto3" json:"place,omitempty"`
+	Candidates    []*DiskCandidate       `protobuf:"bytes,5,rep,name=candidates,proto3" json:"candidates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DisksReply) Reset() {
 	*x = DisksReply{}
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3339,7 @@ func (x *DisksReply) String() string {
 func (*DisksReply) ProtoMessage() {}
 
 func (x *DisksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[45]
+	mi := &file_provider_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3352,7 @@ func (x *DisksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisksReply.ProtoReflect.Descriptor instead.
 func (*DisksReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{45}
+	return file_provider_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DisksReply) GetDisks() []*DiskStatus {
@@ -3297,6 +3383,13 @@ func (x *DisksReply) GetPlace() *Place {
 	return nil
 }
 
+func (x *DisksReply) GetCandidates() []*DiskCandidate {
+	if x != nil {
+		return x.Candidates
+	}
+	return nil
+}
+
 type VerifyDiskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3307,7 +3400,7 @@ type VerifyDiskRequest struct {
 
 func (x *VerifyDiskRequest) Reset() {
 	*x = VerifyDiskRequest{}
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3319,7 +3412,7 @@ func (x *VerifyDiskRequest) String() string {
 func (*VerifyDiskRequest) ProtoMessage() {}
 
 func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[46]
+	mi := &file_provider_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3332,7 +3425,7 @@ func (x *VerifyDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskRequest.ProtoReflect.Descriptor instead.
 func (*VerifyDiskRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{46}
+	return file_provider_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *VerifyDiskRequest) GetId() []byte {
@@ -3363,7 +3456,7 @@ type VerifyDiskReply struct {
 
 func (x *VerifyDiskReply) Reset() {
 	*x = VerifyDiskReply{}
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3375,7 +3468,7 @@ func (x *VerifyDiskReply) String() string {
 func (*VerifyDiskReply) ProtoMessage() {}
 
 func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[47]
+	mi := &file_provider_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3388,7 +3481,7 @@ func (x *VerifyDiskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyDiskReply.ProtoReflect.Descriptor instead.
 func (*VerifyDiskReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{47}
+	return file_provider_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *VerifyDiskReply) GetPoint() *Point {
@@ -3456,7 +3549,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3468,7 +3561,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[48]
+	mi := &file_provider_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3481,7 +3574,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{48}
+	return file_provider_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeStatus) GetName() string {
@@ -3605,7 +3698,7 @@ type Shortfall struct {
 
 func (x *Shortfall) Reset() {
 	*x = Shortfall{}
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3710,7 @@ func (x *Shortfall) String() string {
 func (*Shortfall) ProtoMessage() {}
 
 func (x *Shortfall) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[49]
+	mi := &file_provider_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3723,7 @@ func (x *Shortfall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shortfall.ProtoReflect.Descriptor instead.
 func (*Shortfall) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{49}
+	return file_provider_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Shortfall) GetGroup() []byte {
@@ -3701,7 +3794,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3806,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[50]
+	mi := &file_provider_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3819,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{50}
+	return file_provider_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Kept) GetOldest() int64 {
@@ -3811,7 +3904,7 @@ type RefusedDeletion struct {
 
 func (x *RefusedDeletion) Reset() {
 	*x = RefusedDeletion{}
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3916,7 @@ func (x *RefusedDeletion) String() string {
 func (*RefusedDeletion) ProtoMessage() {}
 
 func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[51]
+	mi := &file_provider_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3929,7 @@ func (x *RefusedDeletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDeletion.ProtoReflect.Descriptor instead.
 func (*RefusedDeletion) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{51}
+	return file_provider_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RefusedDeletion) GetGateway() string {
@@ -3890,7 +3983,7 @@ type GroupStatus struct {
 
 func (x *GroupStatus) Reset() {
 	*x = GroupStatus{}
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +3995,7 @@ func (x *GroupStatus) String() string {
 func (*GroupStatus) ProtoMessage() {}
 
 func (x *GroupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[52]
+	mi := &file_provider_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +4008,7 @@ func (x *GroupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStatus.ProtoReflect.Descriptor instead.
 func (*GroupStatus) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{52}
+	return file_provider_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GroupStatus) GetGroup() []byte {
@@ -4084,7 +4177,7 @@ type LostRange struct {
 
 func (x *LostRange) Reset() {
 	*x = LostRange{}
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4096,7 +4189,7 @@ func (x *LostRange) String() string {
 func (*LostRange) ProtoMessage() {}
 
 func (x *LostRange) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[53]
+	mi := &file_provider_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4109,7 +4202,7 @@ func (x *LostRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRange.ProtoReflect.Descriptor instead.
 func (*LostRange) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{53}
+	return file_provider_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LostRange) GetVolume() []byte {
@@ -4145,7 +4238,7 @@ type Contact struct {
 
 func (x *Contact) Reset() {
 	*x = Contact{}
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4250,7 @@ func (x *Contact) String() string {
 func (*Contact) ProtoMessage() {}
 
 func (x *Contact) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[54]
+	mi := &file_provider_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4263,7 @@ func (x *Contact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Contact.ProtoReflect.Descriptor instead.
 func (*Contact) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{54}
+	return file_provider_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Contact) GetState() string {
@@ -4217,7 +4310,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4229,7 +4322,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[55]
+	mi := &file_provider_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4242,7 +4335,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{55}
+	return file_provider_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StatusRequest) GetGateway() *GatewayReport {
@@ -4309,7 +4402,7 @@ type GatewayReport struct {
 
 func (x *GatewayReport) Reset() {
 	*x = GatewayReport{}
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4321,7 +4414,7 @@ func (x *GatewayReport) String() string {
 func (*GatewayReport) ProtoMessage() {}
 
 func (x *GatewayReport) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[56]
+	mi := &file_provider_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4334,7 +4427,7 @@ func (x *GatewayReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GatewayReport.ProtoReflect.Descriptor instead.
 func (*GatewayReport) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{56}
+	return file_provider_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GatewayReport) GetGroup() []byte {
@@ -4401,7 +4494,7 @@ type GroupPolicy struct {
 
 func (x *GroupPolicy) Reset() {
 	*x = GroupPolicy{}
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4506,7 @@ func (x *GroupPolicy) String() string {
 func (*GroupPolicy) ProtoMessage() {}
 
 func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[57]
+	mi := &file_provider_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4519,7 @@ func (x *GroupPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupPolicy.ProtoReflect.Descriptor instead.
 func (*GroupPolicy) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{57}
+	return file_provider_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GroupPolicy) GetGroup() []byte {
@@ -4482,7 +4575,7 @@ type GroupLag struct {
 
 func (x *GroupLag) Reset() {
 	*x = GroupLag{}
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +4587,7 @@ func (x *GroupLag) String() string {
 func (*GroupLag) ProtoMessage() {}
 
 func (x *GroupLag) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[58]
+	mi := &file_provider_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +4600,7 @@ func (x *GroupLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLag.ProtoReflect.Descriptor instead.
 func (*GroupLag) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{58}
+	return file_provider_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GroupLag) GetGroup() []byte {
@@ -4552,7 +4645,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4564,7 +4657,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[59]
+	mi := &file_provider_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4577,7 +4670,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{59}
+	return file_provider_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *StatusReply) GetCluster() []byte {
@@ -4683,7 +4776,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4695,7 +4788,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[60]
+	mi := &file_provider_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4708,7 +4801,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{60}
+	return file_provider_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -4748,7 +4841,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4760,7 +4853,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[61]
+	mi := &file_provider_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4773,7 +4866,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{61}
+	return file_provider_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *JoinReply) GetCluster() []byte {
@@ -4793,7 +4886,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4805,7 +4898,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[62]
+	mi := &file_provider_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4818,7 +4911,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{62}
+	return file_provider_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -4843,7 +4936,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +4948,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[63]
+	mi := &file_provider_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +4961,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{63}
+	return file_provider_proto_rawDescGZIP(), []int{64}
 }
 
 // PutPackReply and FetchPackRequest are the small messages of the bulk calls in bulk.go.
@@ -4881,7 +4974,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +4986,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[64]
+	mi := &file_provider_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +4999,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{64}
+	return file_provider_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *PutPackReply) GetNodes() []string {
@@ -4926,7 +5019,7 @@ type FetchPackRequest struct {
 
 func (x *FetchPackRequest) Reset() {
 	*x = FetchPackRequest{}
-	mi := &file_provider_proto_msgTypes[65]
+	mi := &file_provider_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5031,7 @@ func (x *FetchPackRequest) String() string {
 func (*FetchPackRequest) ProtoMessage() {}
 
 func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[65]
+	mi := &file_provider_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5044,7 @@ func (x *FetchPackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchPackRequest.ProtoReflect.Descriptor instead.
 func (*FetchPackRequest) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{65}
+	return file_provider_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FetchPackRequest) GetGroup() []byte {
@@ -4980,7 +5073,7 @@ type Defaults struct {
 
 func (x *Defaults) Reset() {
 	*x = Defaults{}
-	mi := &file_provider_proto_msgTypes[66]
+	mi := &file_provider_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5085,7 @@ func (x *Defaults) String() string {
 func (*Defaults) ProtoMessage() {}
 
 func (x *Defaults) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[66]
+	mi := &file_provider_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +5098,7 @@ func (x *Defaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Defaults.ProtoReflect.Descriptor instead.
 func (*Defaults) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{66}
+	return file_provider_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Defaults) GetRule() *RetentionRule {
@@ -5039,7 +5132,7 @@ type StandbyDefault struct {
 
 func (x *StandbyDefault) Reset() {
 	*x = StandbyDefault{}
-	mi := &file_provider_proto_msgTypes[67]
+	mi := &file_provider_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5051,7 +5144,7 @@ func (x *StandbyDefault) String() string {
 func (*StandbyDefault) ProtoMessage() {}
 
 func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
-	mi := &file_provider_proto_msgTypes[67]
+	mi := &file_provider_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5064,7 +5157,7 @@ func (x *StandbyDefault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyDefault.ProtoReflect.Descriptor instead.
 func (*StandbyDefault) Descriptor() ([]byte, []int) {
-	return file_provider_proto_rawDescGZIP(), []int{67}
+	return file_provider_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *StandbyDefault) GetDirectory() string {
@@ -5333,24 +5426,37 @@ const file_provider_proto_rawDesc = "" +
 	"\x03was\x18\x02 \x01(\v2\r.weir.v1.DiskR\x03was\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\"'\n" +
 	"\x0fRemoveDiskReply\x12\x14\n" +
-	"\x05still\x18\x01 \x01(\tR\x05still\"y\n" +
+	"\x05still\x18\x01 \x01(\tR\x05still\"\xba\x01\n" +
 	"\fDisksRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x06R\x05since\x12\x14\n" +
 	"\x05watch\x18\x03 \x01(\bR\x05watch\x12'\n" +
-	"\ainspect\x18\x04 \x01(\v2\r.weir.v1.DiskR\ainspect\"u\n" +
+	"\ainspect\x18\x04 \x01(\v2\r.weir.v1.DiskR\ainspect\x12\x1e\n" +
+	"\n" +
+	"candidates\x18\x05 \x01(\bR\n" +
+	"candidates\x12\x1f\n" +
+	"\vfor_gateway\x18\x06 \x01(\tR\n" +
+	"forGateway\"c\n" +
+	"\rDiskCandidate\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05place\x18\x02 \x01(\tR\x05place\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x03R\x04size\"u\n" +
 	"\x05Place\x12\x10\n" +
 	"\x03use\x18\x01 \x01(\rR\x03use\x12\x1c\n" +
 	"\tallocated\x18\x02 \x01(\x03R\tallocated\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04free\x18\x04 \x01(\x03R\x04free\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\"\x91\x01\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\"\xc9\x01\n" +
 	"\n" +
 	"DisksReply\x12)\n" +
 	"\x05disks\x18\x01 \x03(\v2\x13.weir.v1.DiskStatusR\x05disks\x12\x18\n" +
 	"\aedition\x18\x02 \x01(\x06R\aedition\x12\x18\n" +
 	"\achanges\x18\x03 \x01(\bR\achanges\x12$\n" +
-	"\x05place\x18\x04 \x01(\v2\x0e.weir.v1.PlaceR\x05place\"F\n" +
+	"\x05place\x18\x04 \x01(\v2\x0e.weir.v1.PlaceR\x05place\x126\n" +
+	"\n" +
+	"candidates\x18\x05 \x03(\v2\x16.weir.v1.DiskCandidateR\n" +
+	"candidates\"F\n" +
 	"\x11VerifyDiskRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12!\n" +
 	"\funless_known\x18\x02 \x01(\bR\vunlessKnown\"\xe6\x01\n" +
@@ -5553,7 +5659,7 @@ func file_provider_proto_rawDescGZIP() []byte {
 	return file_provider_proto_rawDescData
 }
 
-var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_provider_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_provider_proto_goTypes = []any{
 	(*Point)(nil),                // 0: weir.v1.Point
 	(*PackRef)(nil),              // 1: weir.v1.PackRef
@@ -5599,36 +5705,37 @@ var file_provider_proto_goTypes = []any{
 	(*RemoveDiskRequest)(nil),    // 41: weir.v1.RemoveDiskRequest
 	(*RemoveDiskReply)(nil),      // 42: weir.v1.RemoveDiskReply
 	(*DisksRequest)(nil),         // 43: weir.v1.DisksRequest
-	(*Place)(nil),                // 44: weir.v1.Place
-	(*DisksReply)(nil),           // 45: weir.v1.DisksReply
-	(*VerifyDiskRequest)(nil),    // 46: weir.v1.VerifyDiskRequest
-	(*VerifyDiskReply)(nil),      // 47: weir.v1.VerifyDiskReply
-	(*NodeStatus)(nil),           // 48: weir.v1.NodeStatus
-	(*Shortfall)(nil),            // 49: weir.v1.Shortfall
-	(*Kept)(nil),                 // 50: weir.v1.Kept
-	(*RefusedDeletion)(nil),      // 51: weir.v1.RefusedDeletion
-	(*GroupStatus)(nil),          // 52: weir.v1.GroupStatus
-	(*LostRange)(nil),            // 53: weir.v1.LostRange
-	(*Contact)(nil),              // 54: weir.v1.Contact
-	(*StatusRequest)(nil),        // 55: weir.v1.StatusRequest
-	(*GatewayReport)(nil),        // 56: weir.v1.GatewayReport
-	(*GroupPolicy)(nil),          // 57: weir.v1.GroupPolicy
-	(*GroupLag)(nil),             // 58: weir.v1.GroupLag
-	(*StatusReply)(nil),          // 59: weir.v1.StatusReply
-	(*JoinRequest)(nil),          // 60: weir.v1.JoinRequest
-	(*JoinReply)(nil),            // 61: weir.v1.JoinReply
-	(*RemoveRequest)(nil),        // 62: weir.v1.RemoveRequest
-	(*RemoveReply)(nil),          // 63: weir.v1.RemoveReply
-	(*PutPackReply)(nil),         // 64: weir.v1.PutPackReply
-	(*FetchPackRequest)(nil),     // 65: weir.v1.FetchPackRequest
-	(*Defaults)(nil),             // 66: weir.v1.Defaults
-	(*StandbyDefault)(nil),       // 67: weir.v1.StandbyDefault
-	(*MachineRecord)(nil),        // 68: weir.v1.MachineRecord
-	(*HostRecord)(nil),           // 69: weir.v1.HostRecord
-	(*ChangeMachineRequest)(nil), // 70: weir.v1.ChangeMachineRequest
-	(*ChangeHostRequest)(nil),    // 71: weir.v1.ChangeHostRequest
-	(*ChangeMachineReply)(nil),   // 72: weir.v1.ChangeMachineReply
-	(*ChangeHostReply)(nil),      // 73: weir.v1.ChangeHostReply
+	(*DiskCandidate)(nil),        // 44: weir.v1.DiskCandidate
+	(*Place)(nil),                // 45: weir.v1.Place
+	(*DisksReply)(nil),           // 46: weir.v1.DisksReply
+	(*VerifyDiskRequest)(nil),    // 47: weir.v1.VerifyDiskRequest
+	(*VerifyDiskReply)(nil),      // 48: weir.v1.VerifyDiskReply
+	(*NodeStatus)(nil),           // 49: weir.v1.NodeStatus
+	(*Shortfall)(nil),            // 50: weir.v1.Shortfall
+	(*Kept)(nil),                 // 51: weir.v1.Kept
+	(*RefusedDeletion)(nil),      // 52: weir.v1.RefusedDeletion
+	(*GroupStatus)(nil),          // 53: weir.v1.GroupStatus
+	(*LostRange)(nil),            // 54: weir.v1.LostRange
+	(*Contact)(nil),              // 55: weir.v1.Contact
+	(*StatusRequest)(nil),        // 56: weir.v1.StatusRequest
+	(*GatewayReport)(nil),        // 57: weir.v1.GatewayReport
+	(*GroupPolicy)(nil),          // 58: weir.v1.GroupPolicy
+	(*GroupLag)(nil),             // 59: weir.v1.GroupLag
+	(*StatusReply)(nil),          // 60: weir.v1.StatusReply
+	(*JoinRequest)(nil),          // 61: weir.v1.JoinRequest
+	(*JoinReply)(nil),            // 62: weir.v1.JoinReply
+	(*RemoveRequest)(nil),        // 63: weir.v1.RemoveRequest
+	(*RemoveReply)(nil),          // 64: weir.v1.RemoveReply
+	(*PutPackReply)(nil),         // 65: weir.v1.PutPackReply
+	(*FetchPackRequest)(nil),     // 66: weir.v1.FetchPackRequest
+	(*Defaults)(nil),             // 67: weir.v1.Defaults
+	(*StandbyDefault)(nil),       // 68: weir.v1.StandbyDefault
+	(*MachineRecord)(nil),        // 69: weir.v1.MachineRecord
+	(*HostRecord)(nil),           // 70: weir.v1.HostRecord
+	(*ChangeMachineRequest)(nil), // 71: weir.v1.ChangeMachineRequest
+	(*ChangeHostRequest)(nil),    // 72: weir.v1.ChangeHostRequest
+	(*ChangeMachineReply)(nil),   // 73: weir.v1.ChangeMachineReply
+	(*ChangeHostReply)(nil),      // 74: weir.v1.ChangeHostReply
 }
 var file_provider_proto_depIdxs = []int32{
 	2,  // 0: weir.v1.VolumeState.classes:type_name -> weir.v1.ClassCount
@@ -5673,79 +5780,80 @@ var file_provider_proto_depIdxs = []int32{
 	37, // 39: weir.v1.RemoveDiskRequest.was:type_name -> weir.v1.Disk
 	37, // 40: weir.v1.DisksRequest.inspect:type_name -> weir.v1.Disk
 	38, // 41: weir.v1.DisksReply.disks:type_name -> weir.v1.DiskStatus
-	44, // 42: weir.v1.DisksReply.place:type_name -> weir.v1.Place
-	0,  // 43: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
-	26, // 44: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
-	49, // 45: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
-	21, // 46: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
-	51, // 47: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
-	0,  // 48: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
-	3,  // 49: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
-	0,  // 50: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
-	50, // 51: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
-	54, // 52: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
-	7,  // 53: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	53, // 54: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	68, // 55: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
-	57, // 56: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	56, // 57: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	58, // 58: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	57, // 59: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	48, // 60: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	52, // 61: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	69, // 62: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	66, // 63: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
-	21, // 64: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
-	67, // 65: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
-	4,  // 66: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 67: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 68: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 69: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	70, // 70: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	71, // 71: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 72: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 73: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 74: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	22, // 75: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	24, // 76: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	27, // 77: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	29, // 78: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	31, // 79: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	33, // 80: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	39, // 81: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	41, // 82: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	43, // 83: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	46, // 84: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	55, // 85: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	60, // 86: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	62, // 87: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 88: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 89: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 90: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 91: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	72, // 92: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	73, // 93: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 94: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 95: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 96: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	23, // 97: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	25, // 98: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	28, // 99: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	30, // 100: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	32, // 101: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	36, // 102: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	40, // 103: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	42, // 104: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	45, // 105: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	47, // 106: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	59, // 107: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	61, // 108: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	63, // 109: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	88, // [88:110] is the sub-list for method output_type
-	66, // [66:88] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	45, // 42: weir.v1.DisksReply.place:type_name -> weir.v1.Place
+	44, // 43: weir.v1.DisksReply.candidates:type_name -> weir.v1.DiskCandidate
+	0,  // 44: weir.v1.VerifyDiskReply.point:type_name -> weir.v1.Point
+	26, // 45: weir.v1.VerifyDiskReply.differences:type_name -> weir.v1.Extent
+	50, // 46: weir.v1.NodeStatus.shortfalls:type_name -> weir.v1.Shortfall
+	21, // 47: weir.v1.Kept.rule:type_name -> weir.v1.RetentionRule
+	52, // 48: weir.v1.Kept.refused:type_name -> weir.v1.RefusedDeletion
+	0,  // 49: weir.v1.GroupStatus.head:type_name -> weir.v1.Point
+	3,  // 50: weir.v1.GroupStatus.volumes:type_name -> weir.v1.VolumeState
+	0,  // 51: weir.v1.GroupStatus.verified:type_name -> weir.v1.Point
+	51, // 52: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
+	55, // 53: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
+	7,  // 54: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
+	54, // 55: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	69, // 56: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	58, // 57: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	57, // 58: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	59, // 59: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	58, // 60: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	49, // 61: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	53, // 62: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	70, // 63: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	67, // 64: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
+	21, // 65: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
+	68, // 66: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
+	4,  // 67: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 68: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 69: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 70: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	71, // 71: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	72, // 72: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 73: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 74: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 75: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	22, // 76: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	24, // 77: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	27, // 78: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	29, // 79: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	31, // 80: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	33, // 81: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	39, // 82: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	41, // 83: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	43, // 84: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	47, // 85: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	56, // 86: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	61, // 87: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	63, // 88: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 89: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 90: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 91: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 92: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	73, // 93: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	74, // 94: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 95: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 96: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 97: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	23, // 98: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	25, // 99: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	28, // 100: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	30, // 101: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	32, // 102: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	36, // 103: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	40, // 104: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	42, // 105: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	46, // 106: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	48, // 107: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	60, // 108: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	62, // 109: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	64, // 110: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	89, // [89:111] is the sub-list for method output_type
+	67, // [67:89] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }
@@ -5754,14 +5862,14 @@ func file_provider_proto_init() {
 		return
 	}
 	file_inventory_proto_init()
-	file_provider_proto_msgTypes[54].OneofWrappers = []any{}
+	file_provider_proto_msgTypes[55].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_provider_proto_rawDesc), len(file_provider_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -83,6 +83,9 @@ func (s *DiskService) AddDisk(ctx context.Context, r *rpc.AddDiskRequest) (*rpc.
 // Disks implements rpc.ProviderServer. It takes the list of disks from the State and asks their nodes for their status. A
 // forwarded call returns only this node's disks. While there is no leader, it uses the list that this node knows.
 func (s *DiskService) Disks(ctx context.Context, r *rpc.DisksRequest) (*rpc.DisksReply, error) {
+	if r.GetCandidates() {
+		return s.candidates(ctx, r.GetForGateway()), nil
+	}
 	if r.GetInspect() != nil {
 		return s.inspect(ctx, r)
 	}

@@ -18,6 +18,7 @@ import (
 // Places describes the places of this node's future disks.
 type Places interface {
 	InspectPlace(disk.Spec) *rpc.Place
+	DiskCandidates(gateway string, taken []string) []disk.Candidate
 }
 
 // inspect describes the place of a disk at the node that AddDisk would choose.

@@ -59,7 +59,7 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 	return nil
 }
 
-// recycleDisk adds a disk twice. The policy resync accepts the machine's writes, but would also overwrite those of any later user, so
+// recycleDisk adds a file twice. The policy resync accepts the machine's writes, but would also overwrite those of any later user, so
 // the default policy replaces it once the disk is clean.
 func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.Disk, report func(api.Progress)) error {
 	temporary := derivedID(o, spec.GetNode()+spec.GetPlace())
@@ -73,6 +73,8 @@ func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.
 		switch {
 		case i < 0 && len(disks) > 0 && o.Place.Clone != "" && strings.HasSuffix(spec.GetPlace(), "."+o.Place.Clone+".img"):
 			return removeImage(spec.GetPlace()) // the failover has created it, and has left the standby disk in place
+		case i < 0 && spec.GetKind() != string(disk.Raw): // its state would not survive the detachment
+			err = n.addDisk(ctx, o, spec, ident.NewUUID(), disk.Erase)
 		case i < 0:
 			err = n.addDisk(ctx, o, spec, temporary, disk.Resync)
 		case disks[i].State == api.DiskConflict || disks[i].State == "failed":
