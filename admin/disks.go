@@ -11,6 +11,8 @@ import (
 type Disks interface {
 	Disks(ctx context.Context) ([]api.Disk, error)
 	AddDisk(ctx context.Context, d api.DiskAdd) (api.Disk, error)
+	// DiskCandidates lists the disks and directories that the reachable nodes offer.
+	DiskCandidates(ctx context.Context) ([]api.DiskCandidate, error)
 	// VerifyDisk reads the whole disk.
 	VerifyDisk(ctx context.Context, id string, report func(api.Progress)) (api.DiskReport, error)
 	// DetachDisk stops updating a standby disk, which keeps its current recovery point. Unless forced, it returns api.ErrConflict if the
@@ -32,6 +34,13 @@ func diskRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.AddDisk, func(ctx context.Context, in calls.With[api.DiskAdd]) (api.Disk, error) {
 			return b.Disks.AddDisk(ctx, in.Body)
+		}),
+		jsonRoute(calls.ListDiskCandidates, func(ctx context.Context, _ calls.None) (api.DiskCandidateList, error) {
+			items, err := b.Disks.DiskCandidates(ctx)
+			return api.DiskCandidateList{Items: items}, err
+		}),
+		jsonRoute(calls.ChooseDisk, func(ctx context.Context, in calls.ToVolume[api.DiskChoice]) (api.Disk, error) {
+			return chooseDisk(ctx, b, in.Volume, in.Body)
 		}),
 		progressRoute(calls.VerifyDisk, func(ctx context.Context, in calls.OfDisk, report func(api.Progress)) (api.DiskReport, error) {
 			return b.Disks.VerifyDisk(ctx, in.Disk, report)

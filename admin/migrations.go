@@ -17,6 +17,8 @@ type Migrations interface {
 	Cutover(ctx context.Context, group string, report func(api.Progress)) (api.Migration, error)
 	// AbortMigration ends a migration before its point of no return; nothing else changes.
 	AbortMigration(ctx context.Context, group string) (api.Migration, error)
+	// CloseMigration durably ends the alerts about a group that was cut over. It deletes nothing.
+	CloseMigration(ctx context.Context, group string) (api.Migration, error)
 }
 
 // Failovers lets the standby site take over a group whose gateway is lost. Only providers offer it.
@@ -56,6 +58,9 @@ func migrationRoutes(b Backend) []*route {
 		}),
 		jsonRoute(calls.AbortMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
 			return b.Migrations.AbortMigration(ctx, in.Group)
+		}),
+		jsonRoute(calls.CloseMigration, func(ctx context.Context, in calls.OfGroup) (api.Migration, error) {
+			return b.Migrations.CloseMigration(ctx, in.Group)
 		}),
 		jsonRoute(calls.ListFailovers, func(ctx context.Context, _ calls.None) (api.FailoverList, error) {
 			items, err := b.Failovers.Failovers(ctx)

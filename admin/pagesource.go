@@ -65,6 +65,18 @@ func (p pageSource) Access(ctx context.Context, volume string) (api.Access, erro
 	return p.backend.Access.Access(ctx, volume)
 }
 
+func (p pageSource) AttachSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error) {
+	return p.backend.Access.AttachSteps(ctx, in, reachedAt)
+}
+
+func (p pageSource) VolumeTraffic(ctx context.Context, volume string) (api.VolumeTraffic, error) {
+	return p.backend.Volumes.VolumeTraffic(ctx, volume)
+}
+
+func (p pageSource) DiskCandidates(ctx context.Context) ([]api.DiskCandidate, error) {
+	return p.backend.Disks.DiskCandidates(ctx)
+}
+
 func (p pageSource) Packaging(ctx context.Context, volume string) (api.Packaging, error) {
 	return p.backend.Packaging.Packaging(ctx, volume)
 }

@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"fmt"
+	"net"
+	"net/http"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
@@ -11,13 +13,15 @@ import (
 
 // Volumes creates and changes volumes. Each change is on stable storage when its method returns.
 type Volumes interface {
-	// CreateVolume returns api.ErrConflict if the name is taken.
+	// CreateVolume returns api.ErrConflict if the name is taken. It ignores NewGroup and Standby.
 	CreateVolume(ctx context.Context, v api.VolumeCreate) (api.Volume, error)
 	// ResizeVolume grows a volume; a smaller size is api.ErrInvalid.
 	ResizeVolume(ctx context.Context, name string, size int64) (api.Volume, error)
 	// DeleteVolume removes a volume and its content from the gateway. Recovery points that contain it remain. If clients are attached,
 	// it returns api.ErrConflict, or disconnects them if drop is set.
 	DeleteVolume(ctx context.Context, name string, drop bool) error
+	// VolumeTraffic returns the sums of the last day.
+	VolumeTraffic(ctx context.Context, name string) (api.VolumeTraffic, error)
 }
 
 // Importer creates volumes from external content.
@@ -33,6 +37,8 @@ type Access interface {
 	Access(ctx context.Context, volume string) (api.Access, error)
 	// SetAccess replaces the rules. When it returns, they are on stable storage and the clients that they exclude are disconnected.
 	SetAccess(ctx context.Context, volume string, a api.Access) (api.Access, error)
+	// AttachSteps returns the instructions for hosts. reachedAt is the name or address at which the caller reaches the daemon, or "".
+	AttachSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error)
 	// DropSession ends a session and returns when it is gone.
 	DropSession(ctx context.Context, id string) error
 	// ForgetHosts durably removes disconnected hosts from the record that keeps a volume from being reverted or replaced.
@@ -55,7 +61,7 @@ func volumeRoutes(b Backend) []*route {
 			return api.VolumeList{Items: b.Overview.Status().Volumes}, nil
 		}),
 		jsonRoute(calls.CreateVolume, func(ctx context.Context, in calls.With[api.VolumeCreate]) (api.Volume, error) {
-			return createVolume(ctx, b.Volumes, in.Body)
+			return createVolume(ctx, b, in.Body)
 		}),
 		progressRoute(calls.ImportVolume, func(ctx context.Context, in calls.ImportVolumeIn, report func(api.Progress)) (api.Volume, error) {
 			return b.Importer.ImportVolume(ctx, in.Volume, in.VolumeImport, report)
@@ -68,6 +74,12 @@ func volumeRoutes(b Backend) []*route {
 		}),
 		emptyRoute(calls.DeleteVolume, func(ctx context.Context, in calls.DeleteVolumeIn) error {
 			return b.Volumes.DeleteVolume(ctx, in.Volume, in.Drop)
+		}),
+		jsonRoute(calls.GetAttachSteps, func(ctx context.Context, in api.AttachRequest) (api.AttachSteps, error) {
+			return b.Access.AttachSteps(ctx, in, localAddress(ctx))
+		}),
+		jsonRoute(calls.GetVolumeTraffic, func(ctx context.Context, in calls.OfVolume) (api.VolumeTraffic, error) {
+			return b.Volumes.VolumeTraffic(ctx, in.Volume)
 		}),
 		jsonRoute(calls.GetAccess, func(ctx context.Context, in calls.OfVolume) (api.Access, error) {
 			return b.Access.Access(ctx, in.Volume)
@@ -90,15 +102,12 @@ func volumeRoutes(b Backend) []*route {
 	}
 }
 
-func createVolume(ctx context.Context, b Volumes, v api.VolumeCreate) (api.Volume, error) {
-	if v.BlockSize == 0 && v.Adopt == "" {
-		v.BlockSize = 512
+// localAddress returns the IP address at which the request of ctx has arrived, or "".
+func localAddress(ctx context.Context) string {
+	if at, ok := ctx.Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
+		return at.IP.String()
 	}
-	if v.Adopt == "" && (v.Size <= 0 || v.Size%int64(v.BlockSize) != 0) {
-		err := fmt.Errorf("%w: a volume of %d bytes: want a multiple of its block of %d bytes, above 0", api.ErrInvalid, v.Size, v.BlockSize)
-		return api.Volume{}, api.At("size", api.Advise(err, "write the size with its unit, such as 10G"))
-	}
-	return b.CreateVolume(ctx, v)
+	return ""
 }
 
 func findVolume(ctx context.Context, b Backend, name string) (api.Volume, error) {

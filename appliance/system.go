@@ -245,6 +245,7 @@ func (s *System) start(ctx context.Context, l restartState) error {
 			return err
 		}
 		s.proc.Closers.Run("space for local copies", s.protections.WatchSpace)
+		s.volumes.StartTrafficLog()
 		s.restores.Start()
 		s.scrubber.Start()
 		s.proc.Closers.Run("snapshot schedules", s.scheduler.Run)

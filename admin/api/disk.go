@@ -8,13 +8,13 @@ type Disk struct {
 	Volume   string  `json:"volume"`
 	VolumeID string  `json:"volume_id"`
 	GroupID  string  `json:"group_id,omitempty" doc:"UUID of the volume's group"`
-	Kind     string  `json:"kind" doc:"raw, block or nbd"`
+	Kind     string  `json:"kind" enum:"raw,block,nbd"`
 	Place    string  `json:"place"`
 	Node     string  `json:"node,omitempty" doc:"provider node that writes the disk"`
-	State    string  `json:"state" doc:"new, checking, applying, clean, conflict or failed; unknown while the cluster does not answer"`
+	State    string  `json:"state" enum:"new,checking,applying,clean,conflict,failed,detached,unknown" doc:"unknown while the cluster does not answer"`
 	Point    Point   `json:"point" doc:"the point that the disk shows"`
 	Behind   bool    `json:"behind" doc:"there is a committed point that the disk does not show yet"`
-	Policy   string  `json:"policy,omitempty" doc:"what to do in conflict: refuse, resync or overwrite"`
+	Policy   string  `json:"policy,omitempty" doc:"what to do in conflict: refuse, resync, overwrite, or erase, which is resync for the first fill and refuse afterwards"`
 	Applied  uint64  `json:"applied_bytes" doc:"bytes written to the disk since its node started"`
 	Change   uint64  `json:"change_bytes,omitempty" doc:"bytes to write to bring the disk to its next point; absent if unknown or 0"`
 	Changed  uint64  `json:"changed_bytes,omitempty" doc:"how many of those bytes have been written"`
@@ -38,7 +38,7 @@ type DiskAdd struct {
 	Kind   string `json:"kind" enum:"raw,block,nbd"`
 	Place  string `json:"place" doc:"absolute path at the provider node, or URI for nbd"`
 	Node   string `json:"node,omitempty" doc:"provider node; may be left out when there is one"`
-	Policy string `json:"policy,omitempty" doc:"what to do if the disk holds other data: refuse, resync or overwrite" enum:"refuse,resync,overwrite"`
+	Policy string `json:"policy,omitempty" doc:"what to do if the disk holds other data: refuse, resync, overwrite, or erase, which is resync for the first fill and refuse afterwards" enum:"refuse,resync,overwrite,erase"`
 }
 
 // DiskRepair is the result of repairing a standby disk that differed from its recovery point.

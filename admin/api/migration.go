@@ -11,6 +11,7 @@ type Migration struct {
 	Started  time.Time       `json:"started"`
 	Ended    time.Time       `json:"ended,omitzero"`
 	Disks    []MigrationDisk `json:"disks"`
+	Closed   bool            `json:"closed,omitempty" doc:"it is done, and an operator has declared that Weir need not protect its machines"`
 	Handover bool            `json:"handover,omitempty" doc:"to another gateway"`
 	Clone    *MigrationClone `json:"clone,omitempty" doc:"the clone of an instant cutover"`
 	Point    string          `json:"point,omitempty" doc:"the point that the disks held when they were released"`
@@ -99,7 +100,7 @@ type MigrationDisk struct {
 	Kind   string `json:"kind"`
 	Place  string `json:"place"`
 	Node   string `json:"node"`
-	State  string `json:"state,omitempty"`
+	State  string `json:"state,omitempty" enum:"new,checking,applying,clean,conflict,failed,detached,unknown"`
 	Point  Point  `json:"point" doc:"the point that the disk holds"`
 	Behind bool   `json:"behind"`
 }

@@ -26,6 +26,8 @@ type Volume struct {
 
 	Configured bool `json:"configured,omitempty" doc:"the gateway's configuration names the volume or a standby disk of it"`
 
+	CHAPSecret string `json:"chap_secret,omitempty" doc:"only in the result of a creation with access.chap; it cannot be read again"`
+
 	Warning string   `json:"warning,omitempty" doc:"only in the result of an import or adoption: what could not be checked about the source"`
 	Notes   []string `json:"notes,omitempty" doc:"only in the result of an import from an OVA: what became of its machine definition"`
 }
@@ -71,6 +73,16 @@ type VolumeCreate struct {
 	BlockSize int    `json:"block_size,omitempty" doc:"512 or 4096; when absent 512, and with adopt that of the image"`
 	Adopt     string `json:"adopt,omitempty" doc:"absolute path, on the gateway, of a raw image or block device that becomes the volume; size may be left out then"`
 	Group     string `json:"group,omitempty" doc:"a group that exists; main when absent"`
+
+	NewGroup bool          `json:"new_group,omitempty" doc:"create the group too; without group, it gets the volume's name"`
+	Access   *VolumeAccess `json:"access,omitempty" doc:"who may attach it; absent: everybody"`
+	Standby  *DiskChoice   `json:"standby,omitempty" doc:"its standby disk; needs the role admin, and is not possible with adopt"`
+}
+
+// VolumeAccess has the first access rules of a volume. A host must match all of them.
+type VolumeAccess struct {
+	CHAP  bool          `json:"chap,omitempty" doc:"require a CHAP user with the volume's name and a generated secret; this closes NBD"`
+	Hosts []AccessEntry `json:"hosts,omitempty" doc:"addresses and networks"`
 }
 
 // VolumeResize is the request to grow a volume.

@@ -14,6 +14,12 @@ var (
 	AddDisk = declare[With[api.DiskAdd], api.Disk]("addDisk", "POST /disks", Spec{
 		Summary: "Add a standby disk for a volume", Role: Admin, Status: http.StatusCreated})
 
+	ListDiskCandidates = declare[None, api.DiskCandidateList]("listDiskCandidates", "GET /disks/candidates", Spec{
+		Summary: "The disks and directories that the nodes offer for standby disks", Role: Admin})
+
+	ChooseDisk = declare[ToVolume[api.DiskChoice], api.Disk]("chooseDisk", "POST /volumes/{volume}/disks", Spec{
+		Summary: "Add a standby disk from the list of candidates", Role: Admin, Status: http.StatusCreated})
+
 	VerifyDisk = declare[OfDisk, api.DiskReport]("verifyDisk", "POST /disks/{disk}/verify", Spec{
 		Summary: "Read a standby disk and compare it with its recovery point", Long: true})
 

@@ -21,6 +21,9 @@ var (
 	AbortMigration = declare[OfGroup, api.Migration]("abortMigration", "DELETE /groups/{group}/migration", Spec{
 		Summary: "End a migration before its point of no return", State: migrationState})
 
+	CloseMigration = declare[OfGroup, api.Migration]("closeMigration", "POST /groups/{group}/migration/close", Spec{
+		Summary: "Close a finished migration, whose machines need no protection from Weir"})
+
 	ListFailovers = declare[None, api.FailoverList]("listFailovers", "GET /failovers", Spec{
 		Summary: "Show what a failover of each group would start, or has started; at a provider"})
 

@@ -12,8 +12,8 @@ var (
 		Summary: "Volumes"})
 
 	CreateVolume = declare[With[api.VolumeCreate], api.Volume]("createVolume", "POST /volumes", Spec{
-		Summary: "Create an empty volume", Status: http.StatusCreated,
-	}).adminIf(func(in With[api.VolumeCreate]) bool { return in.Body.Adopt != "" })
+		Summary: "Create a volume, optionally with its group, access rules and standby disk", Status: http.StatusCreated,
+	}).adminIf(func(in With[api.VolumeCreate]) bool { return in.Body.Adopt != "" || in.Body.Standby != nil })
 
 	ImportVolume = declare[ImportVolumeIn, api.Volume]("importVolume", "POST /volumes/{volume}/import", Spec{
 		Summary: "Create a volume by copying an NBD export, or an image or block device on the gateway",
@@ -27,6 +27,12 @@ var (
 
 	DeleteVolume = declare[DeleteVolumeIn, None]("deleteVolume", "DELETE /volumes/{volume}", Spec{
 		Summary: "Remove a volume with its content on the gateway; points that contain it stay", State: volumeState})
+
+	GetAttachSteps = declare[api.AttachRequest, api.AttachSteps]("getAttachSteps", "GET /volumes/{volume}/attach", Spec{
+		Summary: "How each kind of host attaches a volume"})
+
+	GetVolumeTraffic = declare[OfVolume, api.VolumeTraffic]("getVolumeTraffic", "GET /volumes/{volume}/traffic", Spec{
+		Summary: "What each class has changed and sent during the last day"})
 
 	GetAccess = declare[OfVolume, api.Access]("getAccess", "GET /volumes/{volume}/access", Spec{
 		Summary: "Who may attach a volume"})

@@ -24,17 +24,6 @@ func TestOneBannerPerEvent(t *testing.T) {
 	}
 }
 
-func TestFormattingIsNotOfferedForContent(t *testing.T) {
-	st := manyGroups(2)
-	st.Volumes[1].Chunks = nil
-	site := newSite(t, &fake{status: st})
-	for path, want := range map[string]bool{"/volumes/vm0": false, "/volumes/vm1": true} {
-		if got := strings.Contains(get(t, site, path).Body.String(), "mkfs.ext4"); got != want {
-			t.Errorf("%s offers mkfs: %v, want %v", path, got, want)
-		}
-	}
-}
-
 func TestManual(t *testing.T) {
 	site := newSite(t, &fake{})
 	for path, want := range map[string]int{"/manual/": http.StatusOK, "/manual/runbooks/README.md": http.StatusOK, "/manual/doc.go": http.StatusNotFound,

@@ -60,7 +60,6 @@ func (s *Site) functions() template.FuncMap {
 		"mark":          standingMark,
 		"some":          someNames,
 		"word":          shell.Word,
-		"powershell":    shell.PowerShell,
 		"query":         url.QueryEscape,
 		"join":          strings.Join,
 		"add":           func(a, b float64) float64 { return a + b },

@@ -86,6 +86,8 @@ type migrationActions struct {
 	State     string   // of an active migration; empty when there is none
 	Disks     int
 	Moved     bool // the machines run at the destination
+	Closed    bool
+	Devices   []api.MigrationDisk // the destination disks that are block devices
 	Elsewhere *api.Elsewhere
 	Protect   string // command that protects them there
 	Trial     struct{ Volume, Node string }
@@ -99,6 +101,8 @@ func migrationActionsOf(m migrationView) migrationActions {
 	a.Elsewhere, a.Outage = m.Group.Elsewhere, m.Outage
 	if m.Migration != nil {
 		a.Protect = m.Migration.Protect
+		a.Closed = m.Migration.Closed
+		a.Devices = slices.DeleteFunc(slices.Clone(m.Migration.Disks), func(d api.MigrationDisk) bool { return d.Kind != "block" })
 	}
 	if m.Active() {
 		a.State, a.Moved, a.Elsewhere = m.Migration.State, false, nil

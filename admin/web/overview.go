@@ -54,7 +54,6 @@ type groupView struct {
 type volumeRow struct {
 	api.Volume
 	Now     sample
-	Shares  []barPart
 	Standby stateLabel // of its best standby disk
 }
 
@@ -116,7 +115,7 @@ func groupViews(v *visit, groups ...api.Group) []groupView {
 		}
 		for i := range x.Vols {
 			w := &x.Vols[i]
-			w.Now, w.Shares = v.site.history.volumeRate(w.ID, v.status.Now), barOf(w.Chunks)
+			w.Now = v.site.history.volumeRate(w.ID, v.status.Now)
 			w.Standby = standbyLabel(x, w.Volume)
 			x.Writing += float64(w.Now.Written)
 			if i == 0 && !g.Moved && g.Protection == nil {

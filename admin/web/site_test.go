@@ -33,9 +33,7 @@ func TestPages(t *testing.T) {
 	}{
 		{"/", []string{"Every group is ready for a failover", "Nobody is notified", "gateway-1/main", "Saved", "94 %", "16.0\u00a0:\u00a01", "second"}},
 		{"/volumes", []string{`href="/volumes/vm2"`, `data-call="POST /api/v1/volumes"`}},
-		{"/volumes/vm1", []string{"weir volume attach vm1 --device auto --stay --nbd example.com:10809", "iscsiadm -m discovery -t sendtargets -p 127.0.0.1:3260",
-			"New-IscsiTargetPortal -TargetPortalAddress 127.0.0.1 -TargetPortalPortNumber 3260", "esxcli iscsi", "iqn.2026-11.io.weir:vm1",
-			"10.0.0.7:5", `x="0" y="4"`, "SmallData", "listen only on this computer"}},
+		{"/volumes/vm1", []string{"10.0.0.7:5", `x="0" y="4"`, "SmallData"}},
 		{"/volumes/v1", []string{"vm1"}},
 		{"/groups", []string{"gateway-2/main", `href="/groups/gateway-2%2Fmain"`}},
 		{"/groups/g1", []string{"1,000", "name-1000", `hx-get="/groups/gateway-1%2Fmain/older?before=9510"`, "vm1@look", `data-call="DELETE /api/v1/clones/look"`}},
@@ -96,7 +94,7 @@ func TestMoveLacksDisk(t *testing.T) {
 	st.Groups[0].Volumes = append(st.Groups[0].Volumes, "data")
 	site := newSite(t, &fake{status: st})
 	body := get(t, site, "/groups/g0/migration").Body.String()
-	if strings.Contains(body, "Start migration") || !strings.Contains(body, "weir disk add data raw") || strings.Contains(body, "weir disk add vm0") {
+	if strings.Contains(body, "Start migration") || !strings.Contains(body, "Add standby disk for data") || strings.Contains(body, "Add standby disk for vm0") {
 		t.Errorf("%s", body)
 	}
 }

@@ -18,6 +18,10 @@ type Source interface {
 	Events(seq uint64) []api.Event
 	Sessions() []api.Session
 	Access(ctx context.Context, volume string) (api.Access, error)
+	// AttachSteps takes the name or address at which the browser reaches the daemon, or "".
+	AttachSteps(ctx context.Context, in api.AttachRequest, reachedAt string) (api.AttachSteps, error)
+	VolumeTraffic(ctx context.Context, volume string) (api.VolumeTraffic, error)
+	DiskCandidates(ctx context.Context) ([]api.DiskCandidate, error)
 	Packaging(ctx context.Context, volume string) (api.Packaging, error)
 	// Decisions lists the latest encoding decisions for [off, off+n) of a volume, at most limit. n = 0 means to the end.
 	Decisions(ctx context.Context, volume string, off, n int64, limit int) ([]api.Decision, error)

@@ -4,24 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
-	"net/url"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
-// zeroClass includes discards, so its bytes do not count as savings.
-const zeroClass = "ZeroBlock"
-
 func (s *Site) volumesPage() *page {
 	return &page{path: "/volumes", file: "volumes.html", nav: "volumes", role: RoleViewer,
-		open: func(_ context.Context, v *visit) error {
-			v.title, v.model = "Volumes", cmp.Or(v.http.URL.Query().Get("group"), api.DefaultGroup)
-			return nil
-		},
+		open: openVolumes,
 		parts: func(_ context.Context, v *visit) ([]part, error) {
 			if v.status.Role == api.RoleProvider {
 				return []part{{"volumes", "providervolumes", groupViews(v, v.status.Groups...)}}, nil
@@ -42,17 +33,17 @@ func (s *Site) volumePage() *page {
 // volumeFrame is what the frame of a volume's page shows.
 type volumeFrame struct {
 	api.Volume
-	Attach    attach
+	Steps     attachView
+	Offer     diskOffer
 	Packaging api.Packaging
-	New       bool        // no host has used the volume, so the attach instructions are expanded
 	Access    *api.Access // nil where the rules cannot be changed
 	Copied    bool        // it is the copy of a protected machine's disk
+	Away      bool        // its group was cut over or failed over
+	Open      openSections
 }
 
-// HasContent reports whether the volume is known to hold data, so that the page must not suggest formatting it.
-func (f volumeFrame) HasContent() bool {
-	return f.Image != "" || f.Host.WrittenBytes > 0 || len(f.Chunks) > 0
-}
+// openSections says which sections of a volume's page are expanded at first, because they need attention.
+type openSections struct{ Attach, Disks, Hosts, Access bool }
 
 func openVolume(ctx context.Context, v *visit) error {
 	x, err := findVolume(v.status, v.http.PathValue("volume"))
@@ -60,14 +51,41 @@ func openVolume(ctx context.Context, v *visit) error {
 		return err
 	}
 	v.title = x.Name
-	f := volumeFrame{Volume: x, Attach: attachOf(x, v.status.Addresses, v.http.Host), New: x.Host.ReadOps+x.Host.WriteOps == 0}
+	g := groupOfVolume(v, x)
+	f := volumeFrame{Volume: x, Steps: attachViewOf(ctx, v, x.Name), Offer: diskOfferOf(ctx, v), Copied: isCopied(g.Group), Away: g.Elsewhere != nil}
 	f.Packaging, _ = v.site.opt.Source.Packaging(ctx, x.Name) // a role without packaging shows no choice
 	if a, err := v.site.opt.Source.Access(ctx, x.Name); err == nil {
 		f.Access = &a
 	}
-	f.Copied = slices.ContainsFunc(v.status.Groups, func(g api.Group) bool { return g.Has(x) && isCopied(g) })
+	unattached := len(sessionsOf(v, x)) == 0 && !f.Away
+	standby := standbyLabel(g, x).Mark
+	f.Open = openSections{
+		Attach: unattached || f.Steps.Address != "",
+		Disks:  !f.Away && standby != "ok" && standby != "busy",
+		Hosts:  len(x.Disconnected) > 0,
+		Access: v.query("open") == "access" || accessOf(ctx, v, x.Name).Exposed != "",
+	}
 	v.model = f
 	return nil
+}
+
+func groupOfVolume(v *visit, x api.Volume) groupView {
+	for _, g := range v.status.Groups {
+		if g.Has(x) {
+			return groupViews(v, g)[0]
+		}
+	}
+	return groupView{}
+}
+
+// sessionsOf returns the sessions of a volume and of its points.
+func sessionsOf(v *visit, x api.Volume) (sessions []api.Session) {
+	for _, s := range v.site.opt.Source.Sessions() {
+		if of, _, _ := strings.Cut(s.Volume, "@"); of == x.Name {
+			sessions = append(sessions, s)
+		}
+	}
+	return sessions
 }
 
 func findVolume(st api.Status, name string) (api.Volume, error) {
@@ -83,8 +101,8 @@ func findVolume(st api.Status, name string) (api.Volume, error) {
 type volumeView struct {
 	volumeRow
 	Group    groupView
-	Wire     uint64 // bytes in packs
-	Packaged uint64 // bytes of changed data that those packs stand for
+	Safety   stateLabel
+	Operator bool
 	Sessions []api.Session
 	Disks    []api.Disk
 	Map      changeMap
@@ -96,36 +114,40 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	if err != nil {
 		return []part{{"gone", "gone", name}}, nil // shows that the volume was deleted
 	}
-	view := volumeView{volumeRow: volumeRow{Volume: x, Now: v.site.history.volumeRate(x.ID, v.status.Now), Shares: barOf(x.Chunks)}}
-	for _, g := range v.status.Groups {
-		if g.Has(x) {
-			view.Group = groupViews(v, g)[0]
-		}
-	}
+	view := volumeView{Group: groupOfVolume(v, x), Sessions: sessionsOf(v, x), Operator: v.viewer.MayOperate()}
+	view.volumeRow = volumeRow{Volume: x, Now: v.site.history.volumeRate(x.ID, v.status.Now), Standby: standbyLabel(view.Group, x)}
+	view.Safety = safetyOf(view.Group, view.Standby)
 	for _, d := range v.status.Disks {
 		if d.VolumeID == x.ID {
 			view.Disks = append(view.Disks, d)
 		}
 	}
-	if v.status.Role == api.RoleProvider {
-		return []part{{"state", "volumestate", view}, {"disks", "volumedisks", view}}, nil
-	}
-	for _, c := range x.Chunks {
-		view.Wire += c.WireBytes
-		if c.Class != zeroClass {
-			view.Packaged += c.Bytes
-		}
-	}
-	for _, s := range v.site.opt.Source.Sessions() {
-		if of, _, _ := strings.Cut(s.Volume, "@"); of == x.Name {
-			view.Sessions = append(view.Sessions, s)
-		}
+	parts := []part{{"state", "volumestate", view}, {"disks", "volumedisks", view}, {"detach", "detachdisks", view}}
+	if v.atNode() {
+		return parts, nil
 	}
 	view.Map, _ = cachedCall(v, "map", 3*time.Second, func() (changeMap, error) { return v.site.changeMap(ctx, x) })
-	return []part{
-		{"state", "volumestate", view}, {"wait", "volumewait", x.Latency}, {"mix", "volumemix", view}, {"map", "volumemap", view.Map},
-		{"clients", "clients", view}, {"access", "volumeaccess", accessOf(ctx, v, x.Name)}, {"disks", "volumedisks", view},
-	}, nil
+	return append(parts, []part{
+		{"classes", "volumeclasses", classTableOf(ctx, v, x.Name)}, {"wait", "volumewait", x.Latency}, {"map", "volumemap", view.Map},
+		{"clients", "clients", view}, {"access", "volumeaccess", accessOf(ctx, v, x.Name)},
+	}...), nil
+}
+
+// safetyOf says in a sentence whether a volume of g would survive the loss of its gateway. standby is the state of its best disk.
+func safetyOf(g groupView, standby stateLabel) stateLabel {
+	replicates := g.Word.Mark == "ok" || g.Word.Mark == "busy"
+	recoverable := g.Recovery.State == api.RecoveryReady || g.Recovery.State == api.RecoveryPointsOnly
+	switch {
+	case g.Word.Mark == "idle":
+		return stateLabel{"busy", g.Word.Text}
+	case !replicates:
+		return g.Word
+	case !recoverable:
+		return stateLabel{"warn", sentence(cmp.Or(g.Recovery.Reason, "its protection is not known"))}
+	case standby.Mark == "idle":
+		return stateLabel{"warn", "Protected by recovery points, but without a standby disk"}
+	}
+	return stateLabel{"ok", "Protected by recovery points and a standby disk"}
 }
 
 // series is the data for a volume's charts. Each row is a time in seconds, followed by the values in the chart's order.
@@ -158,51 +180,3 @@ func volumeSamples(v *visit) any {
 }
 
 func seconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
-
-// attach holds a volume's addresses, split up for use in commands.
-type attach struct {
-	Name      string
-	NBDHost   string
-	NBDPort   string
-	NBDURI    string
-	Portal    string // HOST:PORT
-	PortHost  string
-	PortPort  string
-	IQN       string
-	Loopback  bool // the frontends are not reachable from other machines
-	AdminAddr string
-}
-
-func attachOf(v api.Volume, a api.Addresses, host string) attach {
-	out := attach{Name: v.Name, NBDURI: v.Attach.NBD, AdminAddr: a.Admin}
-	out.NBDHost, out.NBDPort = reachable(a.NBD, host)
-	out.PortHost, out.PortPort = reachable(a.ISCSI, host)
-	if out.PortHost != "" {
-		out.Portal = net.JoinHostPort(out.PortHost, out.PortPort)
-	}
-	if u, err := url.Parse(v.Attach.ISCSI); err == nil && v.Attach.ISCSI != "" {
-		out.IQN, _, _ = strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
-	}
-	out.Loopback = isLoopback(out.NBDHost) || isLoopback(out.PortHost)
-	return out
-}
-
-// reachable splits an address into host and port. A wildcard host is replaced by the name that the browser used.
-func reachable(address, asked string) (host, port string) {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return "", ""
-	}
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		host = asked
-		if h, _, err := net.SplitHostPort(asked); err == nil {
-			host = h
-		}
-	}
-	return host, port
-}
-
-func isLoopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
-}

@@ -38,7 +38,8 @@ func TestCompletionsAreWhole(t *testing.T) {
 }
 
 // withoutCommand are the calls that only pages and programs make.
-var withoutCommand = []string{"getMe", "changePassword", "getUser", "listDecisions", "listGroups"}
+var withoutCommand = []string{"getMe", "changePassword", "getUser", "listDecisions", "listGroups",
+	"listDiskCandidates", "chooseDisk", "getVolumeTraffic"}
 
 // Every call is made by a command, itself or through a method of the client.
 func TestEveryCallHasACommand(t *testing.T) {

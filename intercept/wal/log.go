@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/fair"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/target"
 )
 
 // Errors of the log.
@@ -97,7 +98,7 @@ func (l *Log) Err() error { return l.latch.err() }
 
 // failed logs the latched failure and wakes all waiters.
 func (l *Log) failed(err error) {
-	if !errors.Is(err, ErrClosed) {
+	if !errors.Is(err, ErrClosed) && !errors.Is(err, target.ErrFenced) { // whoever fences the log reports the reason
 		l.opt.Logger.Error("write log failed; no more writes are acknowledged", "dir", l.opt.Dir, "reason", err)
 	}
 	l.mu.Lock()

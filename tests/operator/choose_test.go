@@ -225,6 +225,7 @@ func (c *chooser) siteCommands(s *state, at target) []alternative {
 		{when(migrating || lost, 1, 10), startMigration(gw, group, start)},
 		{when(migrating, 40, 1), cutover(gw, group)},
 		{when(migrating, 5, 1), abortMigration(gw, group)},
+		{1, closeMigration(gw, group)},
 		{when(lost, 2, 6), failover(full, c.percent(90), missing)},
 		{1, failoverGateway(gw)},
 		{when(idle, 12, 3), serve(s, at, other)},

@@ -399,6 +399,12 @@ func abortMigration(at, group string) command {
 	})
 }
 
+func closeMigration(at, group string) command {
+	return plain(at, "migrate close "+group, func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(client.Do(ctx, d, calls.CloseMigration, calls.OfGroup{Group: group}))
+	})
+}
+
 func cutover(at, group string) command {
 	return command{at: at, line: "migrate cutover " + group, run: func(ctx context.Context, _ *world, d *client.Client) (promise, error) {
 		out, err := d.Cutover(ctx, group, quiet)

@@ -55,6 +55,7 @@
   // make draws a chart once there is something to draw.
   function make(box) {
     const kind = box.dataset.chart, k = kinds[kind];
+    if (box.closest("details:not([open])")) return; // it has no width yet
     if (k.data()[0].length < 2) return; // a chart needs at least two samples
     let opt = options(kind, box), data = k.data();
     if (k.stack) opt.series = [opt.series[0], ...opt.series.slice(1).reverse()]; // the highest area is drawn first
@@ -109,6 +110,7 @@
     }
   });
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", makeAll);
+  document.addEventListener("toggle", makeAll, true);
   document.addEventListener("weir:page", makeAll);
   makeAll();
 })();

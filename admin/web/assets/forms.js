@@ -242,6 +242,7 @@
   }
 
   function after(form, answer) {
+    document.dispatchEvent(new CustomEvent("weir:answer", { detail: answer }));
     if (form.dataset.then) {
       const to = new URL(fill(form.dataset.then, form, answer), location.href);
       const samePage = to.pathname === location.pathname && to.search === location.search;

@@ -52,9 +52,10 @@ type Group struct {
 	machine         machineHistory
 	scrambled       scrambleCounts
 
-	operations  []Operation
-	cutoverDone atomic.Bool
-	protector   atomic.Pointer[Protector] // nil unless the group is the copy of a machine
+	operations      []Operation
+	cutoverDone     atomic.Bool
+	migrationClosed atomic.Bool
+	protector       atomic.Pointer[Protector] // nil unless the group is the copy of a machine
 
 	// Nil if replication is off:
 	Shipper   *replicate.Shipper

@@ -74,6 +74,9 @@ func (g *Group) CutoverRunning() bool {
 // SetCutoverDone records whether the group's latest migration has finished its cutover.
 func (g *Group) SetCutoverDone(done bool) { g.cutoverDone.Store(done) }
 
+// SetMigrationClosed records whether an operator has closed the group's latest migration.
+func (g *Group) SetMigrationClosed(closed bool) { g.migrationClosed.Store(closed) }
+
 // Moved reports whether the group was cut over and nothing has been decided since. A cutover that is still running after its point
 // of no return counts, because an instant cutover runs until its disks are filled. One that has stopped there needs an operator,
 // and does not count.

@@ -85,7 +85,11 @@ func (g *Group) fenceIfReadOnly() {
 		err := f.ReadOnly.err()
 		g.Diverged.Set(err)
 		g.Path.Fence(err)
-		g.Event("error", "group.read_only", fmt.Sprintf("group %s is read-only: %v", g.Name, err))
+		level := "error"
+		if errors.Is(err, ErrMoved) { // the migration reports a cutover that is not finished
+			level = "info"
+		}
+		g.Event(level, "group.read_only", fmt.Sprintf("group %s is read-only: %v", g.Name, err))
 	}
 }
 

@@ -33,6 +33,15 @@ func (p standbyPolicy) effectiveMode() string {
 	return p.Mode
 }
 
+// standbyInForce returns the policy by which the group is judged. A closed migration suspends the stored one until the group returns.
+func (g *Group) standbyInForce() standbyPolicy {
+	p := g.Record.Get().Standby
+	if g.migrationClosed.Load() && g.Moved() {
+		p.Mode = api.StandbyNone
+	}
+	return p
+}
+
 // exemptMax bounds the exempt volumes of a group, so that the report of a gateway with the most groups stays within
 // rpc.MaxPolicyEntries.
 const exemptMax = 6
@@ -99,7 +108,7 @@ func lagLimit(p *daemon.Process, objective time.Duration) time.Duration {
 
 // facts completes the status of the group's replication to the input of its judgement.
 func (g *Group) facts(out api.Group) judge.Facts {
-	policy := g.Record.Get().Standby
+	policy := g.standbyInForce()
 	out.Standby.Mode = cmp.Or(policy.Mode, api.StandbyAuto)
 	seen, disks, err := g.Cluster.LatestOf(g.Path.ID())
 	f := judge.Facts{LagLimit: lagLimit(g.Proc, g.Home.Objective()), Standby: policy.effectiveMode(), GatewayDisks: g.Cluster.GatewayHasDisks(),
@@ -146,6 +155,9 @@ func (s *Set) policies() []*rpc.GroupPolicy {
 	out, known := []*rpc.GroupPolicy{common}, make(map[string]bool)
 	for _, entry := range s.All() {
 		id, policy := entry.Current().ID, entry.Record.Get().Standby
+		if g := entry.Current().Group; g != nil {
+			policy = g.standbyInForce()
+		}
 		known[string(id.UUID[:])] = true
 		m := &rpc.GroupPolicy{Group: id.UUID[:], LagLimitMs: lagLimit(s.Proc, entry.Home.Objective()).Milliseconds(), Standby: policy.Mode}
 		if !gatewayDisks { // otherwise the provider requires a disk anyway

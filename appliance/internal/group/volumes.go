@@ -21,6 +21,9 @@ func (g *Group) describer() func(*intercept.Volume) api.Volume {
 		sent = g.Shipper.Status()
 	}
 	states, addresses := g.Path.Ledger().States, g.Proc.Addresses()
+	if g.Proc.OnAppliance() { // its name is rarely in the DNS
+		addresses = targetname.ForHosts(addresses, "")
+	}
 	return func(v *intercept.Volume) api.Volume {
 		out := describeVolume(v)
 		out.Group, out.GroupID = g.Name, g.Path.ID().String()

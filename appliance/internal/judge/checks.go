@@ -62,7 +62,7 @@ func (j *judgement) checkPlace() bool {
 		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was failed over, and nothing protects its machines", e.Action())
 	default:
 		j.report(unprotected, api.RuleUnprotected, "group "+j.name+" was cut over, and nothing protects its machines",
-			api.Steps(e.Action(), api.Step("if they need no protection from Weir"+onGateway(j.Group), "weir group standby none "+shell.Word(j.Group.Name))))
+			api.Steps(e.Action(), api.Step("if they need no protection from Weir"+onGateway(j.Group), "weir migrate close "+shell.Word(j.Group.Name))))
 	}
 	return false
 }

@@ -22,6 +22,7 @@ type Service struct {
 	proc    *daemon.Process
 	groups  Groups
 	imports *importer.Budget
+	traffic trafficLog
 }
 
 // Groups is the part of group.Set that this package uses.
@@ -30,6 +31,7 @@ type Groups interface {
 	CheckNameFree(name string, except *group.Home) error
 	DetachOrphanedDisks(ctx context.Context, g *group.Group) error
 	Find(name string) (*group.Group, error)
+	All() []*group.Entry
 	Up() error
 	Volume(name string) (*group.Group, *intercept.Volume, error)
 }
@@ -75,9 +77,9 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 		}
 		in.BlockSize = cmp.Or(in.BlockSize, sectors.Size())
 	}
-	v, err := g.Path.CreateVolume(intercept.VolumeSpec{Name: in.Name, Size: in.Size, BlockSize: in.BlockSize, Adopt: in.Adopt})
+	v, secret, err := createWithRules(ctx, g, in)
 	if err != nil {
-		return api.Volume{}, apierr.FromVolume(err)
+		return api.Volume{}, err
 	}
 	g.RecordVolumes()
 	if in.Adopt != "" {
@@ -86,6 +88,7 @@ func (s *Service) CreateVolume(ctx context.Context, in api.VolumeCreate) (api.Vo
 	}
 	g.Event("info", "volume.created", fmt.Sprintf("volume %s of %s was created", in.Name, config.Size(v.Size())))
 	out := g.Describe(v)
+	out.CHAPSecret = secret
 	out.Warning = warnIfUnchecked(g, in.Name, in.Adopt)
 	return out, nil
 }

@@ -11,29 +11,21 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
-// Instructions describe how hosts attach a volume.
-type Instructions struct {
-	Volume string   `json:"volume"`
-	NBD    string   `json:"nbd,omitempty"`
-	ISCSI  string   `json:"iscsi,omitempty"`
-	Steps  []Recipe `json:"steps"`
-}
-
-// Recipe is the steps for one kind of host.
-type Recipe struct {
-	On    string   `json:"on"`
-	Lines []string `json:"lines"`
-}
-
 // AttachVolume returns the instructions for attaching a volume under the given export name.
-func AttachVolume(export string, v api.Volume, access api.Access) Instructions {
+func AttachVolume(export string, v api.Volume, access api.Access) api.AttachSteps {
 	a := attachment{export: export, blockSize: v.BlockSize}
+	return a.instructions(v.Attach.NBD, v.Attach.ISCSI, access)
+}
+
+// AttachEmptyVolume is like AttachVolume, and adds the commands that create a file system.
+func AttachEmptyVolume(export string, v api.Volume, access api.Access) api.AttachSteps {
+	a := attachment{export: export, isEmpty: true, blockSize: v.BlockSize}
 	return a.instructions(v.Attach.NBD, v.Attach.ISCSI, access)
 }
 
 // AttachPoint returns the instructions for attaching a recovery point of a volume, read-only. The export name is VOLUME@POINT, and
 // targetSuffix is the text that the gateway appends to the volume's iSCSI target name for that point.
-func AttachPoint(export, targetSuffix string, v api.Volume, access api.Access) Instructions {
+func AttachPoint(export, targetSuffix string, v api.Volume, access api.Access) api.AttachSteps {
 	a := attachment{export: export, isPoint: true, blockSize: v.BlockSize}
 	iscsi := v.Attach.ISCSI
 	if iscsi != "" {
@@ -42,7 +34,7 @@ func AttachPoint(export, targetSuffix string, v api.Volume, access api.Access) I
 	return a.instructions(withExport(v.Attach.NBD, export), iscsi, access)
 }
 
-func (a *attachment) instructions(nbd, iscsi string, access api.Access) Instructions {
+func (a *attachment) instructions(nbd, iscsi string, access api.Access) api.AttachSteps {
 	if len(access.Users) > 0 {
 		a.user = access.Users[0].Name
 	}
@@ -50,7 +42,7 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) Instruct
 		a.gateway = access.Mutual.Name
 	}
 	a.initiators = access.Initiators
-	in := Instructions{Volume: a.export, NBD: nbd, ISCSI: iscsi}
+	in := api.AttachSteps{Volume: a.export, NBD: nbd, ISCSI: iscsi}
 	overNBD := nbd != "" && access.Admits("nbd")
 	if overNBD {
 		in.Steps = append(in.Steps, a.nbdRecipes(nbd)...)
@@ -60,8 +52,8 @@ func (a *attachment) instructions(nbd, iscsi string, access api.Access) Instruct
 	}
 	if len(in.Steps) == 0 {
 		volume, _, _ := strings.Cut(a.export, "@")
-		in.Steps = []Recipe{{"No host can attach it: the gateway serves no protocol that the access rules allow. To see the rules, run:",
-			[]string{"weir volume access show " + shell.Word(volume)}}}
+		in.Steps = []api.AttachRecipe{{ID: "none", On: "No host can attach it: the gateway serves no protocol that the access rules allow. To see the rules, run:",
+			Lines: []string{"weir volume access show " + shell.Word(volume)}}}
 	}
 	return in
 }
@@ -80,6 +72,7 @@ func withExport(uri, export string) string {
 type attachment struct {
 	export    string // VOLUME or VOLUME@POINT
 	isPoint   bool   // the export is a recovery point
+	isEmpty   bool   // the volume is known to hold no data
 	blockSize int
 	user      string // the initiator's CHAP name; empty if CHAP is off
 	gateway   string // the gateway's CHAP name; empty if CHAP is not mutual
@@ -101,27 +94,39 @@ const (
 )
 
 // nbdRecipes returns the recipes for attaching over NBD.
-func (a *attachment) nbdRecipes(uri string) []Recipe {
+func (a *attachment) nbdRecipes(uri string) []api.AttachRecipe {
 	u, err := url.Parse(uri)
 	if err != nil {
 		return nil
 	}
 	tls := u.Scheme == "nbds"
-	out := []Recipe{a.qemu(uri, tls), a.libvirt(uri, tls)}
+	out := []api.AttachRecipe{a.qemu(uri, tls), a.libvirt(uri, tls)}
 	frontend := u.Host
 	if path := u.Query().Get("socket"); path != "" {
 		frontend = "unix:" + path
 	}
 	if tls {
-		return append(out, Recipe{"Linux over NBD: the kernel's client has no TLS, which this server requires; use iSCSI", nil})
+		return append(out, api.AttachRecipe{ID: "linux-nbd", On: "Linux over NBD: the kernel's client has no TLS, which this server requires; use iSCSI"})
 	}
-	return append(out, Recipe{"Linux over NBD, on this computer, as root; it runs until it is stopped; to detach: weir volume detach /dev/nbdN",
-		[]string{"weir volume attach " + shell.Word(a.export) + " --device auto --stay --nbd " + shell.Word(frontend)}})
+	linux := api.AttachRecipe{ID: "linux-nbd", On: "Linux over NBD, on this computer, as root; it runs until it is stopped; to detach: weir volume detach /dev/nbdN",
+		Lines: []string{"weir volume attach " + shell.Word(a.export) + " --device auto --stay --nbd " + shell.Word(frontend)}}
+	a.addFileSystem(&linux, "disk=/dev/nbdN # the device that weir volume attach has printed")
+	return append(out, linux)
+}
+
+// addFileSystem adds the commands for a file system on Linux. findDisk sets the shell variable disk.
+func (a *attachment) addFileSystem(r *api.AttachRecipe, findDisk string) {
+	if a.isEmpty { // the commands may be run again later, so they leave a disk alone on which blkid recognizes anything
+		r.Format = []string{findDisk, `blkid -p "$disk" || mkfs.ext4 "$disk"`}
+	}
+	dir := shell.Word("/mnt/" + a.export)
+	r.Mount = []string{findDisk, "mkdir -p " + dir + ` && mount "$disk" ` + dir}
 }
 
 // qemu returns the QEMU options. With them, requests wait while the gateway restarts.
-func (a *attachment) qemu(uri string, tls bool) Recipe {
-	r, object, creds := Recipe{On: "QEMU, as options of its command line"}, "", ""
+func (a *attachment) qemu(uri string, tls bool) api.AttachRecipe {
+	r := api.AttachRecipe{ID: "qemu", On: "QEMU, as options of its command line"}
+	var object, creds string
 	if tls {
 		r.On += "; ca-cert.pem, and client-cert.pem and client-key.pem if the server asks for them, are in ~/.pki/libnbd"
 		object, creds = tlsObject+" ", tlsOption
@@ -136,7 +141,7 @@ func (a *attachment) blockdev(options string) string {
 }
 
 // libvirt returns the disk element for a libvirt domain.
-func (a *attachment) libvirt(uri string, tls bool) Recipe {
+func (a *attachment) libvirt(uri string, tls bool) api.AttachRecipe {
 	d := newDiskXML(a.disk(), Disk{NBD, uri}, "vdb")
 	on := "libvirt, among the devices of a domain (virsh edit, or virsh attach-device with a file); remove <reconnect> if libvirt rejects it," +
 		" as 9.0 does; a restart of the gateway then causes disk errors in the guest"
@@ -147,14 +152,14 @@ func (a *attachment) libvirt(uri string, tls bool) Recipe {
 	return a.diskRecipe(on, d)
 }
 
-func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) Recipe {
+func (a *attachment) diskRecipe(on string, d libvirtxml.DomainDisk) api.AttachRecipe {
 	d.Driver.Discard = "unmap"
 	if a.isPoint {
 		d.ReadOnly = &libvirtxml.DomainDiskReadOnly{}
 	}
 	text, err := d.Marshal()
 	if err != nil {
-		return Recipe{On: on}
+		return api.AttachRecipe{ID: "libvirt", On: on}
 	}
-	return Recipe{on, strings.Split(text, "\n")}
+	return api.AttachRecipe{ID: "libvirt", On: on, Lines: strings.Split(text, "\n")}
 }

@@ -7,17 +7,18 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/target/shell"
 )
 
 // iscsiRecipes returns the recipes for attaching over iSCSI. withQEMU adds those for QEMU and libvirt, which otherwise use NBD.
-func (a *attachment) iscsiRecipes(uri string, withQEMU bool) []Recipe {
+func (a *attachment) iscsiRecipes(uri string, withQEMU bool) []api.AttachRecipe {
 	u, err := url.Parse(uri)
 	if err != nil {
 		return nil
 	}
 	iqn, _, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
-	recipes := []Recipe{a.openISCSI(iqn, u), a.windows(iqn, u), a.esxi(iqn, u), multipath(iqn)}
+	recipes := []api.AttachRecipe{a.openISCSI(iqn, u), a.windows(iqn, u), a.esxi(iqn, u), multipath(iqn)}
 	if !withQEMU {
 		return recipes
 	}
@@ -39,10 +40,11 @@ func (a *attachment) secretsNote() string {
 	return "; the secrets are in the files " + a.user + ".secret and " + a.gateway + ".secret"
 }
 
-func (a *attachment) openISCSI(iqn string, u *url.URL) Recipe {
+func (a *attachment) openISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	node := "iscsiadm -m node -T " + shell.Word(iqn) + " -p " + shell.Word(u.Host)
 	// Without -o new, discovery resets what was set for the gateway's other volumes: their secrets, and the login at boot.
-	r := Recipe{On: "Linux over iSCSI (open-iscsi), as root" + a.secretsNote(), Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host) + " -o new"}}
+	r := api.AttachRecipe{ID: "linux-iscsi", On: "Linux over iSCSI (open-iscsi), as root" + a.secretsNote(), SaveSecret: a.saveSecret(),
+		Lines: []string{"iscsiadm -m discovery -t sendtargets -p " + shell.Word(u.Host) + " -o new"}}
 	if a.isPoint { // discovery does not list points
 		r.Lines[0] = node + ",1 -o new"
 	}
@@ -60,7 +62,21 @@ func (a *attachment) openISCSI(iqn string, u *url.URL) Recipe {
 	}
 	r.Lines = append(r.Lines, node+" --login")
 	set("startup", "automatic")
+	a.addFileSystem(&r, "udevadm settle; disk="+linuxDevice(iqn))
 	return r
+}
+
+// linuxDevice returns a shell word that expands to the device of a target.
+func linuxDevice(iqn string) string {
+	return `"$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`
+}
+
+// saveSecret returns the shell command that writes the file for secretFromFile, or "" if CHAP is off.
+func (a *attachment) saveSecret() string {
+	if a.user == "" {
+		return ""
+	}
+	return "(umask 077; echo SECRET > " + shell.Word(a.user+".secret") + ")"
 }
 
 // secretFromFile returns a shell word that expands to the user's secret.
@@ -71,12 +87,13 @@ func secretFromFile(user string) string {
 	return `"$(cat ` + shell.Word(user+".secret") + `)"`
 }
 
-func (a *attachment) windows(iqn string, u *url.URL) Recipe {
-	r := Recipe{On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote(), Lines: []string{
+func (a *attachment) windows(iqn string, u *url.URL) api.AttachRecipe {
+	r := api.AttachRecipe{ID: "windows", On: "Windows over iSCSI (PowerShell; from its documentation, not tried)" + a.secretsNote(), Lines: []string{
 		"Set-Service MSiSCSI -StartupType Automatic; Start-Service MSiSCSI",
 		fmt.Sprintf("New-IscsiTargetPortal -TargetPortalAddress %s -TargetPortalPortNumber %s", shell.PowerShell(u.Hostname()), u.Port())}}
 	connect := "Connect-IscsiTarget -NodeAddress " + shell.PowerShell(iqn) + " -IsPersistent $true"
 	if a.user != "" {
+		r.SaveSecret = "Set-Content -Value 'SECRET' -LiteralPath " + shell.PowerShell(a.user+".secret")
 		kind := "ONEWAYCHAP"
 		if a.gateway != "" {
 			kind = "MUTUALCHAP"
@@ -85,16 +102,22 @@ func (a *attachment) windows(iqn string, u *url.URL) Recipe {
 		connect += " -AuthenticationType " + kind + " -ChapUsername " + shell.PowerShell(a.user) + " -ChapSecret " + secretInPowerShell(a.user)
 	}
 	r.Lines = append(r.Lines, connect)
+	if a.isEmpty { // one pipeline, so that no command runs unless this target has a session and a disk without partitions
+		r.Format = []string{"Get-IscsiSession | Where-Object TargetNodeAddress -eq " + shell.PowerShell(iqn) +
+			" | Select-Object -First 1 | Get-Disk | Where-Object PartitionStyle -eq RAW | Initialize-Disk -PartitionStyle GPT -PassThru" +
+			" | New-Partition -AssignDriveLetter -UseMaximumSize | Format-Volume -FileSystem NTFS"}
+	}
 	return r
 }
 
-func (a *attachment) esxi(iqn string, u *url.URL) Recipe {
+func (a *attachment) esxi(iqn string, u *url.URL) api.AttachRecipe {
 	if a.blockSize > 512 {
-		return Recipe{"ESXi over iSCSI: ESXi does not support blocks of 4096 bytes; create a volume with --block-size 512", nil}
+		return api.AttachRecipe{ID: "esxi", On: "ESXi over iSCSI: ESXi does not support blocks of 4096 bytes; create a volume with --block-size 512"}
 	}
-	r := Recipe{On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote(), Lines: []string{
+	r := api.AttachRecipe{ID: "esxi", On: "ESXi over iSCSI (from its documentation, not tried); ADAPTER is what the second line lists" + a.secretsNote(), Lines: []string{
 		"esxcli iscsi software set --enabled=true", "esxcli iscsi adapter list",
 		"esxcli iscsi adapter discovery sendtarget add --adapter=ADAPTER --address=" + shell.Word(u.Host), "esxcli iscsi adapter discovery rediscover --adapter=ADAPTER"}}
+	r.SaveSecret = a.saveSecret()
 	chap := func(direction, user string) {
 		r.Lines = append(r.Lines, "esxcli iscsi adapter target portal auth chap set --adapter=ADAPTER --address="+shell.Word(u.Host)+" --name="+shell.Word(iqn)+
 			" --direction="+direction+" --level=required --authname="+shell.Word(user)+" --secret="+secretFromFile(user))
@@ -115,9 +138,9 @@ func secretInPowerShell(user string) string {
 }
 
 // multipath names the disk by its device. The WWID that scsi_id prints is not the one that Debian's udev rules give to multipath.
-func multipath(iqn string) Recipe {
-	return Recipe{"Linux with dm-multipath, after the login; do not use the WWID that scsi_id prints", []string{
-		`multipath -a "$(realpath /dev/disk/by-path/*-iscsi-` + shell.Word(iqn) + `-lun-0 | head -n 1)"`, "multipath"}}
+func multipath(iqn string) api.AttachRecipe {
+	return api.AttachRecipe{ID: "multipath", On: "Linux with dm-multipath, after the login; do not use the WWID that scsi_id prints",
+		Lines: []string{"multipath -a " + linuxDevice(iqn), "multipath"}}
 }
 
 // initiatorName returns the name under which QEMU must log in, or "" if any will do. note says what the user must fill in.
@@ -134,7 +157,7 @@ func (a *attachment) initiatorName() (name, note string) {
 // secretAsFile returns a word for bash that names a file with the user's secret. QEMU and libvirt would take a line break for a part of it.
 func secretAsFile(user string) string { return `<(printf %s ` + secretFromFile(user) + `)` }
 
-func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) Recipe {
+func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	options := "driver=iscsi,node-name=weir0,transport=tcp,portal=" + escapeCommas(u.Host) + ",target=" + escapeCommas(iqn) + ",lun=0"
 	name, note := a.initiatorName()
 	if name != "" {
@@ -145,12 +168,13 @@ func (a *attachment) qemuOverISCSI(iqn string, u *url.URL) Recipe {
 		object = "-object secret,id=weir-chap,file=" + secretAsFile(a.user) + " "
 		options += ",user=" + escapeCommas(a.user) + ",password-secret=weir-chap"
 	}
-	return Recipe{"QEMU over iSCSI, as options of its command line in bash" + note + a.secretsNote(), []string{object + a.blockdev(options)}}
+	return api.AttachRecipe{ID: "qemu", On: "QEMU over iSCSI, as options of its command line in bash" + note + a.secretsNote(),
+		Lines: []string{object + a.blockdev(options)}}
 }
 
 // libvirtSecret stores the CHAP secret under the target's name, by which the disk element refers to it.
-func (a *attachment) libvirtSecret(iqn string) Recipe {
-	r := Recipe{On: "libvirt's CHAP secret, once on each host, in bash" + a.secretsNote()}
+func (a *attachment) libvirtSecret(iqn string) api.AttachRecipe {
+	r := api.AttachRecipe{ID: "libvirt-secret", On: "libvirt's CHAP secret, once on each host, in bash" + a.secretsNote(), SaveSecret: a.saveSecret()}
 	secret := libvirtxml.Secret{Private: "yes", Usage: &libvirtxml.SecretUsage{Type: "iscsi", Target: iqn}}
 	if text, err := secret.Marshal(); err == nil {
 		oneLine := strings.Join(strings.Fields(text), " ")
@@ -161,7 +185,7 @@ func (a *attachment) libvirtSecret(iqn string) Recipe {
 	return r
 }
 
-func (a *attachment) libvirtOverISCSI(iqn string, u *url.URL) Recipe {
+func (a *attachment) libvirtOverISCSI(iqn string, u *url.URL) api.AttachRecipe {
 	source := &libvirtxml.DomainDiskSourceNetwork{Protocol: "iscsi", Name: iqn + "/0",
 		Hosts: []libvirtxml.DomainDiskSourceHost{{Name: u.Hostname(), Port: u.Port()}}}
 	name, note := a.initiatorName()

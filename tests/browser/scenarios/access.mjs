@@ -69,14 +69,14 @@ await scenario(async () => {
   });
 
   const change = async (fields) => {
-    await page.goto("/volumes/vm1");
+    await page.goto("/volumes/vm1?open=access");
     await page.getByText("Edit access rules").click();
     for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text);
   };
   const set = () => page.getByRole("button", { name: "Save access rules" }).click();
 
   await step("at first everybody may attach the volume", page, async () => {
-    await page.goto("/volumes/vm1");
+    await page.goto("/volumes/vm1?open=access");
     await sees(page, "#access", "Everybody who reaches the gateway");
     if (!await overNBD() || !await overISCSI()) throw new Error("a volume without rules lets nobody in");
   });
@@ -116,7 +116,7 @@ await scenario(async () => {
   await step("rules that somebody has changed meanwhile are not overwritten", page, async () => {
     const other = await page.context().newPage();
     await change({ "Initiators": "iqn.1993-08.org.debian:01:web" });
-    await other.goto("/volumes/vm1");
+    await other.goto("/volumes/vm1?open=access");
     await other.getByText("Edit access rules").click();
     await other.getByLabel("User", { exact: true }).fill("");
     await other.getByLabel("Addresses and networks", { exact: true }).fill("");

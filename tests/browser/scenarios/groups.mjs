@@ -22,6 +22,7 @@ await scenario(async () => {
     await page.getByLabel("Name of the group").fill("shop");
     await press("Create group");
     await sees(page, "h1", "Group shop");
+    await follow("Create a volume in shop");
     await page.getByLabel("Name", { exact: true }).fill("web");
     await page.getByLabel("Size").fill("8 MiB");
     await press("Create volume");
@@ -52,6 +53,7 @@ await scenario(async () => {
 
   await step("the volume moves, and its group is deleted", page, async () => {
     await page.goto("/volumes/web");
+    await page.getByText("Move to another group").click();
     await page.getByLabel("New group").selectOption("wiki");
     await press("Move the volume");
     await sees(page, "#jobs tbody tr", /web.*done/);

@@ -37,9 +37,9 @@ await scenario(async () => {
     await page.keyboard.type("32 MiB");
     await page.keyboard.press("Enter");
     await page.waitForURL("**/volumes/keys");
-    await tabTo(page, "Linux, iSCSI");
+    await tabTo(page, "Windows");
     await page.keyboard.press("Enter");
-    await sees(page, "#c-iscsi", "iscsiadm");
+    await sees(page, "#attach-windows", "Connect-IscsiTarget");
     await page.goto("/groups/main");
     await tabTo(page, "Snapshot name");
     await page.keyboard.type("by-keyboard");
@@ -147,6 +147,7 @@ await scenario(async () => {
     await olga.goto("/audit");
     await sees(olga, "main", "role admin");
     await olga.goto("/volumes/keys");
+    await olga.getByText("Volume settings").click();
     await olga.getByText("Delete this volume").click();
     await olga.getByLabel("to confirm").fill("keys");
     await olga.getByRole("button", { name: "Delete volume" }).click();

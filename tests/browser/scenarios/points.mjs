@@ -136,6 +136,7 @@ await scenario(async () => {
     await sees(page, "#steps", "done in");
     await sees(page, "#where", "Moved");
     await sees(page, "#act", "weir migrate domain");
+    await page.locator("#after-move summary").click();
     await sees(page, "#act", "Nothing protects the machines there");
     await sees(page, "#c-protect", "destination.raw");
     await sees(page, "#act", "weir migrate failback");

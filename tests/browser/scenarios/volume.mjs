@@ -35,9 +35,11 @@ await scenario(async () => {
 
   await step("create a volume", page, async () => {
     await page.getByLabel("Size").fill("256 MiB");
+    await page.getByLabel("Require a CHAP secret").uncheck();
     await page.getByRole("button", { name: "Create volume" }).click();
     await page.waitForURL("**/volumes/vm1");
     await sees(page, "#state", "256 MiB");
+    for (const fold of ["#h-clients", "#h-access", "#h-activity"]) await page.locator(fold).click();
     await sees(page, "#clients", "No host is attached");
     await sees(page, "#access", "Everybody who reaches the gateway");
     await accessible(page, "volume-new");
@@ -58,7 +60,7 @@ await scenario(async () => {
     await sees(page, "#clients", "127.0.0.1");
     await sees(page, "#state", /Writing\s*[1-9]/);
     await page.locator("#map svg rect").first().waitFor();
-    await sees(page, "#mix", "LargeData");
+    await sees(page, "#classes tr", /Large changes\D*[1-9]/);
     await sees(page, "#wait", /write [1-9][0-9.]* (µs|ms|s), 99th percentile/);
     await page.locator(".chart canvas").first().waitFor();
     await accessible(page, "volume-busy");
@@ -80,6 +82,7 @@ await scenario(async () => {
 
   await step("grow the volume", page, async () => {
     await page.goto("/volumes/vm1");
+    await page.getByText("Volume settings").click();
     await page.getByLabel("Grow to").fill("536.870912 MB"); // a power of 1000, as in commands
     await page.getByRole("button", { name: "Grow" }).click();
     await sees(page, "[role=status]", "has grown");
@@ -94,6 +97,7 @@ await scenario(async () => {
 
   await step("delete the volume, but only by its name", page, async () => {
     await page.goto("/volumes/vm1");
+    await page.getByText("Volume settings").click();
     await page.getByText("Delete this volume").click();
     await page.getByLabel("to confirm").fill("vm2");
     await page.getByRole("button", { name: "Delete volume" }).click();

@@ -79,7 +79,7 @@ func (b *Box) Mails() (out []Mail) {
 		b.check(err)
 		subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
 		b.check(err)
-		if !strings.HasSuffix(subject, "test: test") {
+		if !strings.Contains(subject, "] Test message") {
 			out = append(out, Mail{subject, string(body), m.Header.Get("Message-ID")})
 		}
 	}

@@ -69,6 +69,9 @@ func (m *Message) subject() string {
 	if m.Status == statusLetter {
 		return fmt.Sprintf("[weir %s] %s", m.System, m.Subject)
 	}
+	if m.Status == StatusTest {
+		return fmt.Sprintf("[weir %s] Test message: alerts reach this address", m.System)
+	}
 	if m.Subject == "" {
 		return fmt.Sprintf("[weir %s] %s: %s", m.System, m.Status, m.Rule)
 	}

@@ -52,6 +52,7 @@ func Resume(g *group.Group) error {
 	}
 	x.shown.Store(x.current())
 	g.SetCutoverDone(x.state() == migrate.Done)
+	g.SetMigrationClosed(x.state() == migrate.Done && x.current().Closed)
 	g.Attach("migration", x)
 	g.Gate.Watch(x.unfinished)
 	return nil
@@ -129,6 +130,7 @@ func (x *migration) setLocked(m *migrate.Migration) {
 	x.m = m
 	x.shown.Store(m)
 	x.g.SetCutoverDone(m.State == migrate.Done)
+	x.g.SetMigrationClosed(m.Closed)
 }
 
 // state returns the state of the latest migration, or "" if there never was one.
@@ -399,7 +401,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "start one with: weir migrate start%s", api.GroupArgument(x.g.Name))
 	}
 	out := api.Migration{ID: m.ID, Group: x.g.Name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
-		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting(), Hosts: x.g.Hosts()}
+		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting(), Hosts: x.g.Hosts(), Closed: m.Closed}
 	if running {
 		out.State = string(migrate.Cutting)
 	}

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/appliance/recovery/serveorder"
@@ -36,9 +34,7 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 		served.Warnings = append(served.Warnings, fmt.Sprintf(format, args...))
 	}
 	there := "run on gateway " + a.Proc.CertName + ": "
-	at := a.Proc.Addresses()
-	at.NBD = reachable(at.NBD)
-	at.ISCSI = reachable(at.ISCSI)
+	at := targetname.ForHosts(a.Proc.Addresses(), "")
 	for _, v := range g.Path.Volumes() {
 		access, err := a.Frontends.Access(ctx, v.Name())
 		if err != nil {
@@ -65,29 +61,6 @@ func (a *Agent) describe(ctx context.Context, entry *group.Entry) (reply serveor
 		}
 	}
 	return serveorder.Reply{Served: served}, nil
-}
-
-// reachable replaces a wildcard by an address of this computer. Its bare host name may not resolve, least of all after a disaster.
-func reachable(listener string) string {
-	_, port, err := net.SplitHostPort(listener)
-	if err != nil || !config.Wildcard(listener) {
-		return listener
-	}
-	if own := cmp.Or(config.OwnAddress(), firstAddress()); own != "" {
-		return net.JoinHostPort(own, port)
-	}
-	return listener
-}
-
-// firstAddress returns an address of a computer that has no default route, or "".
-func firstAddress() string {
-	all, _ := net.InterfaceAddrs()
-	for _, address := range all {
-		if n, ok := address.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-			return n.IP.String()
-		}
-	}
-	return ""
 }
 
 // abridged keeps of the rules what the instructions for hosts need, because Raft stores the reply.

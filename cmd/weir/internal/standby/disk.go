@@ -36,7 +36,7 @@ func DiskCommand() *cobra.Command {
 		}, func(p *output.Printer, d api.Disk) { render.Disks(p, []api.Disk{d}) }),
 	}
 	add.Flags().StringVar(&in.Node, "node", "", "provider `NODE` that writes the disk (default: the node that receives the request)")
-	add.Flags().StringVar(&in.Policy, "policy", "", "what to do if the disk holds other data: `refuse|resync|overwrite` (default: refuse)")
+	add.Flags().StringVar(&in.Policy, "policy", "", "what to do if the disk holds other data: `refuse|resync|overwrite|erase` (default: refuse)")
 	c.AddCommand(add,
 		&cobra.Command{Use: "list", Short: "List the standby disks", Args: cobra.NoArgs,
 			RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, _ []string) ([]api.Disk, error) {

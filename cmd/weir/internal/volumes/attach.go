@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
 	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/machine/attach"
@@ -141,15 +142,22 @@ func detachCommand() *cobra.Command {
 }
 
 // attachInstructions asks the daemon for the addresses and access rules of VOLUME or VOLUME@POINT.
-func attachInstructions(c *cobra.Command, d *client.Client, args []string) (hostconfig.Instructions, error) {
+func attachInstructions(c *cobra.Command, d *client.Client, args []string) (api.AttachSteps, error) {
 	volume, point, isPoint := strings.Cut(args[0], "@")
+	steps, stepsErr := client.Do(c.Context(), d, calls.GetAttachSteps, api.AttachRequest{Volume: volume})
+	if stepsErr == nil && !isPoint {
+		return steps, nil
+	}
 	v, err := d.Volume(c.Context(), volume)
 	if err != nil {
-		return hostconfig.Instructions{}, err
+		return api.AttachSteps{}, err
 	}
 	access, err := d.Access(c.Context(), volume)
 	if err != nil {
-		return hostconfig.Instructions{}, err
+		return api.AttachSteps{}, err
+	}
+	if stepsErr == nil { // older daemons lack the call
+		v.Attach = api.Attach{NBD: steps.NBD, ISCSI: steps.ISCSI}
 	}
 	if isPoint {
 		return hostconfig.AttachPoint(args[0], appliance.PointInTarget(point), v, access), nil
@@ -157,7 +165,7 @@ func attachInstructions(c *cobra.Command, d *client.Client, args []string) (host
 	return hostconfig.AttachVolume(args[0], v, access), nil
 }
 
-func showInstructions(p *output.Printer, in hostconfig.Instructions) {
+func showInstructions(p *output.Printer, in api.AttachSteps) {
 	for i, s := range in.Steps {
 		if i > 0 {
 			p.Line("")

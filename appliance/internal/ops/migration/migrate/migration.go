@@ -77,6 +77,7 @@ type Migration struct {
 	State    State     `json:"state"`
 	Started  time.Time `json:"started"`
 	Ended    time.Time `json:"ended,omitzero"`
+	Closed   bool      `json:"closed,omitempty"` // it is done, and its machines need no protection
 	Disks    []Disk    `json:"disks"`
 	Clone    *Clone    `json:"clone,omitempty"`    // set for an instant cutover, which has no disks
 	Handover bool      `json:"handover,omitempty"` // the destination is another gateway, and there are no disks

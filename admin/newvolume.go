@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+// createVolume creates a volume with its group and its standby disk. If a step fails, it undoes the earlier ones.
+func createVolume(ctx context.Context, b Backend, in api.VolumeCreate) (_ api.Volume, err error) {
+	if in.Adopt == "" {
+		in.BlockSize = cmp.Or(in.BlockSize, 512)
+	}
+	if err := checkNewVolume(in); err != nil {
+		return api.Volume{}, err
+	}
+	var standby chosenDisk
+	if in.Standby != nil {
+		if standby, err = checkChoice(ctx, b.Disks, *in.Standby, in.Size); err != nil {
+			return api.Volume{}, err
+		}
+	}
+	uncanceled := context.WithoutCancel(ctx)
+	if in.NewGroup {
+		in.Group = cmp.Or(in.Group, in.Name)
+		if _, err := b.Groups.CreateGroup(ctx, api.GroupCreate{Name: in.Group}); err != nil {
+			return api.Volume{}, err
+		}
+		defer func() {
+			if err != nil {
+				err = afterUndo(err, "group "+in.Group, b.Groups.DeleteGroup(uncanceled, in.Group))
+			}
+		}()
+	}
+	v, err := b.Volumes.CreateVolume(ctx, in)
+	if err != nil || in.Standby == nil {
+		return v, err
+	}
+	if _, err := b.Disks.AddDisk(ctx, standby.request(v)); err != nil {
+		return api.Volume{}, afterUndo(err, "volume "+v.Name, deleteIfUnwritten(uncanceled, b, v.ID))
+	}
+	return v, nil
+}
+
+func checkNewVolume(in api.VolumeCreate) error {
+	switch {
+	case in.Adopt != "" && in.Standby != nil:
+		return api.At("standby", fmt.Errorf("%w: adopt the image first, and then add its standby disk", api.ErrInvalid))
+	case in.Adopt == "" && (in.Size <= 0 || in.Size%int64(in.BlockSize) != 0):
+		err := fmt.Errorf("%w: a volume of %d bytes: want a multiple of its block of %d bytes, above 0", api.ErrInvalid, in.Size, in.BlockSize)
+		return api.At("size", api.Advise(err, "write the size with its unit, such as 10G"))
+	}
+	return nil
+}
+
+// deleteIfUnwritten deletes a new volume, unless a host has been quick enough to use it.
+func deleteIfUnwritten(ctx context.Context, b Backend, id string) error {
+	if v, err := findVolume(ctx, b, id); err == nil && v.Host.WriteOps > 0 {
+		return fmt.Errorf("%w: a host has written to it", api.ErrConflict)
+	}
+	return b.Volumes.DeleteVolume(ctx, id, false)
+}
+
+// afterUndo adds to the error of a creation that a part of it could not be undone.
+func afterUndo(cause error, part string, undoErr error) error {
+	if undoErr == nil {
+		return cause
+	}
+	return fmt.Errorf("%w. The new %s remains: %v", cause, part, undoErr)
+}
