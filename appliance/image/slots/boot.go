@@ -16,7 +16,7 @@ import (
 // it.
 var ErrOlder = errors.New("the update file is older than a version that this appliance has already run")
 
-// Boot is the boot partition of an appliance. Its methods must not be called concurrently.
+// Boot is the boot partition of an appliance. Changes exclude each other, also between processes.
 type Boot struct {
 	Dir     string                                          // where it is mounted, read-only
 	Cmdline string                                          // the kernel's command line
@@ -57,6 +57,11 @@ func (b *Boot) writable(ctx context.Context, do func() error) error {
 
 // change reads boot.env, lets do modify it, and writes it back.
 func (b *Boot) change(ctx context.Context, do func(*Env) error) error {
+	unlock, err := b.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	e, err := b.Env()
 	if err != nil {
 		return err

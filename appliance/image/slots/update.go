@@ -69,7 +69,7 @@ func readManifest(t *tar.Reader) (Manifest, *tar.Header, error) {
 	var m Manifest
 	h, err := t.Next()
 	if err != nil {
-		return m, nil, fmt.Errorf("%w: %w", ErrUpdate, err)
+		return m, nil, fmt.Errorf("this is not an %w: %w", ErrUpdate, err)
 	}
 	if h.Name != ManifestName || h.Size > manifestBytesMax {
 		return m, nil, fmt.Errorf("%w: it begins with %q of %d bytes, want %s", ErrUpdate, h.Name, h.Size, ManifestName)
@@ -102,25 +102,14 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Overrides) (Mani
 	if err != nil {
 		return m, err
 	}
-	keys, err := b.trustedKeys()
+	unlock, err := b.lock()
 	if err != nil {
 		return m, err
 	}
-	if err := m.Verify(keys); err != nil && !(agreed.Unsigned && errors.Is(err, ErrUnsigned)) {
-		return m, err
-	}
-	e, err := b.Env()
+	defer unlock()
+	e, err := b.admit(m, agreed)
 	if err != nil {
 		return m, err
-	}
-	if m.Version == e.Current || m.Version == b.Running() {
-		return m, errkind.Conflict.Errorf("version %s: this version is the current one", m.Version)
-	}
-	if b.OnTrial() && b.Running() != e.Current {
-		return m, fmt.Errorf("version %s: the running version is still on trial: wait until it is confirmed", b.Running())
-	}
-	if Older(m.Version, e.Floor) && !agreed.Older {
-		return m, fmt.Errorf("%w: it holds version %s, and %s has already run here", ErrOlder, m.Version, e.Floor)
 	}
 	e.Next, e.Previous = "", ""
 	return m, b.writable(ctx, func() error {
@@ -136,6 +125,40 @@ func (b *Boot) Install(ctx context.Context, r io.Reader, agreed Overrides) (Mani
 		e.Next = m.Version
 		return b.setEnv(e)
 	})
+}
+
+// Check returns the error with which Install would refuse an update before it writes anything. It reads only the manifest.
+func (b *Boot) Check(r io.Reader, agreed Overrides) error {
+	m, err := Peek(r)
+	if err == nil {
+		_, err = b.admit(m, agreed)
+	}
+	return err
+}
+
+// admit checks the signature, version and size of an update, and returns the content of boot.env.
+func (b *Boot) admit(m Manifest, agreed Overrides) (Env, error) {
+	keys, err := b.trustedKeys()
+	if err != nil {
+		return Env{}, err
+	}
+	if err := m.Verify(keys); err != nil && !(agreed.Unsigned && errors.Is(err, ErrUnsigned)) {
+		return Env{}, err
+	}
+	e, err := b.Env()
+	if err != nil {
+		return Env{}, err
+	}
+	if m.Version == e.Current || m.Version == b.Running() {
+		return Env{}, errkind.Conflict.Errorf("version %s: this version is the current one", m.Version)
+	}
+	if b.OnTrial() && b.Running() != e.Current {
+		return Env{}, errkind.Conflict.Errorf("version %s: the running version is still on trial: wait until it is confirmed", b.Running())
+	}
+	if Older(m.Version, e.Floor) && !agreed.Older {
+		return Env{}, fmt.Errorf("%w: it holds version %s, and %s has already run here", ErrOlder, m.Version, e.Floor)
+	}
+	return e, b.checkSpace(m, e.Current, b.Running())
 }
 
 // removeExcept removes all versions except the named ones.
@@ -178,7 +201,9 @@ func (b *Boot) unpack(ctx context.Context, t *tar.Reader, m Manifest) error {
 			return err
 		}
 		path := filepath.Join(part, h.Name)
-		if err := write(path, t); err != nil {
+		if err := write(path, t); errors.Is(err, io.ErrUnexpectedEOF) {
+			return fmt.Errorf("%w: it ends early, in %s", ErrUpdate, h.Name)
+		} else if err != nil {
 			return err
 		}
 		if err := verify(path, want); err != nil {
