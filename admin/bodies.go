@@ -27,17 +27,21 @@ const uploadLanes = 16
 type bodyLimiter struct {
 	lists   *http.ServeMux // matches the calls that take lists
 	uploads *http.ServeMux // matches the calls whose body is disk data
+	streams *http.ServeMux // matches the calls whose body is not read into memory; they are for admins
 	turns   *keyedMutex    // by caller, and for uploads by lane
 	lane    *atomic.Uint32 // of the latest upload
 }
 
 func newBodyLimiter(all []*calls.Spec) bodyLimiter {
-	b := bodyLimiter{lists: http.NewServeMux(), uploads: http.NewServeMux(), turns: new(keyedMutex), lane: new(atomic.Uint32)}
+	b := bodyLimiter{lists: http.NewServeMux(), uploads: http.NewServeMux(), streams: http.NewServeMux(),
+		turns: new(keyedMutex), lane: new(atomic.Uint32)}
 	for _, r := range all {
 		if r.Body != nil && hasList(r.Body) {
 			b.lists.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
 		}
-		if r.Upload {
+		if r.Streamed {
+			b.streams.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
+		} else if r.Upload {
 			b.uploads.Handle(r.Method+" "+calls.Root+r.Path, http.NotFoundHandler())
 		}
 	}
@@ -66,6 +70,12 @@ func (b bodyLimiter) limit(r *http.Request, caller auth.Caller) int64 {
 
 // read waits for the caller's turn and reads the body. If it succeeds, call done after the response.
 func (b bodyLimiter) read(w http.ResponseWriter, r *http.Request, caller auth.Caller) (done func(), err error) {
+	if _, pattern := b.streams.Handler(r); pattern != "" {
+		if !caller.Role.May(auth.Admin) {
+			return nil, forbidden(caller, auth.Admin)
+		}
+		return streamBody(w, r)
+	}
 	most, turn, done := b.limit(r, caller), caller.Via+" "+caller.Name, func() {}
 	if _, pattern := b.uploads.Handler(r); pattern != "" && (caller.Role == auth.Protector || caller.Role.May(auth.Operator)) {
 		most, turn = api.RoundWriteMax, fmt.Sprint(b.lane.Add(1)%uploadLanes, " ", turn)

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/admin/auth"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/jobs"
+	"github.com/weirstor/weir/admin/noshell"
 	"github.com/weirstor/weir/admin/once"
 	"github.com/weirstor/weir/admin/partial"
 )
@@ -28,7 +29,16 @@ type dispatcher struct {
 	once   *once.Store // responses by idempotency key
 	turns  keyedMutex  // by resource
 
-	secondary error // see Options.Secondary
+	secondary   error // see Options.Secondary
+	onAppliance bool
+}
+
+// problemFor describes the error of a request. On an appliance, a browser gets advice that needs no shell.
+func (d *dispatcher) problemFor(r *http.Request, err error) *api.Problem {
+	if d.onAppliance && auth.From(r.Context()).Via == auth.ViaSession {
+		return noshell.Problem(api.ProblemOf(err))
+	}
+	return api.ProblemOf(err)
 }
 
 func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error {
@@ -38,7 +48,7 @@ func (d *dispatcher) serve(w http.ResponseWriter, r *route, req *request) error 
 	if d.secondary != nil && !secondaryAnswers(r.Spec) {
 		return d.secondary
 	}
-	req.Body = bodyOf(req.http)
+	req.Body, req.Stream = bodyOf(req.http), req.http.Body
 	if r.Changes() {
 		return d.change(w, r, req)
 	}
@@ -167,7 +177,7 @@ func (d *dispatcher) asStream(w http.ResponseWriter, r *route, req *request) err
 		case o := <-done:
 			req.result, req.failed = o.v, o.err
 			if o.err != nil {
-				_ = out.send("problem", 0, streamProblem{api.ProblemOf(o.err), o.v})
+				_ = out.send("problem", 0, streamProblem{d.problemFor(req.http, o.err), o.v})
 				return nil
 			}
 			_ = out.send("result", 0, o.v)

@@ -104,7 +104,7 @@ func (s *Server) fail(err error, c echo.Context) {
 		}
 		err = frameworkProblem(he)
 	}
-	p := api.ProblemOf(err)
+	p := s.dispatcher.problemFor(c.Request(), err)
 	if p.Status >= http.StatusInternalServerError {
 		s.log.Warn("call failed", "method", c.Request().Method, "path", c.Request().URL.Path, "error", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -53,5 +54,8 @@ func pairRoutes(p Pair, board *jobs.Manager) []*route {
 // secondaryAnswers reports whether the secondary of a pair answers a call. It refuses the others, because its data directory belongs
 // to the primary.
 func secondaryAnswers(c *calls.Spec) bool {
+	if strings.HasPrefix(c.Path, calls.GetSystem.Path) { // these concern the secondary's own computer
+		return true
+	}
 	return slices.Contains([]*calls.Spec{calls.GetStatus.Spec, calls.ListEvents.Spec, calls.ListAudit.Spec, calls.GetPair.Spec, calls.ForcePair.Spec}, c)
 }

@@ -43,6 +43,8 @@ type Options struct {
 	Endpoint Endpoint
 	// Secondary is set on the secondary of a pair. It is the response to all calls that only the primary answers.
 	Secondary error
+	// SystemSocket is the socket of the appliance's maintenance service, or "" on another computer.
+	SystemSocket string
 }
 
 // Server owns the listeners and the components that the package comment lists. It holds none of the system's state.
@@ -100,15 +102,17 @@ func New(opt Options) (*Server, error) {
 // assemble creates the components that have no persistent state.
 func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error) {
 	b, board := opt.Backend, jobService{s.jobs, s.status}
+	system := systemService{opt.SystemSocket, s.status, opt.Endpoint}
 	routes, err := newRouteTable(overviewRoutes(b), volumeRoutes(b), groupRoutes(b), pointRoutes(b), moveRoutes(b), retentionRoutes(b), contentRoutes(b, s.log),
 		servers{b.Protections, opt.Gate, opt.Endpoint}.routes(), machineRoutes(b.Machines, b.Retirements), vmRoutes(b.VMs), restoreRoutes(b.Restorer), planRoutes(b), pairRoutes(b.Pair, s.jobs),
-		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds),
+		failbackRunRoutes(b.FailbackRuns), seedRoutes(b.Seeds), system.routes(),
 		scheduleRoutes(b.Schedules), packagingRoutes(b), cloneRoutes(b.Clones), diskRoutes(b), checkRoutes(b), clusterRoutes(b), migrationRoutes(b), alertRoutes(b.Alerter),
 		archiveRoutes(b, opt.Journal, s.status), userRoutes(opt.Gate), board.routes(), eventFeed{opt.Journal, s.status}.routes(), s.audit.routes())
 	if err != nil {
 		return nil, err
 	}
-	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now), secondary: opt.Secondary}
+	s.dispatcher = &dispatcher{routes: routes, audit: s.audit, jobs: s.jobs, status: s.status, once: once.New(time.Now), secondary: opt.Secondary,
+		onAppliance: opt.SystemSocket != ""}
 	s.guard = &guard{gate: opt.Gate, sso: opt.SSO != nil, loopback: opt.Loopback, proxies: opt.Proxies,
 		hosts: append([]string{"localhost"}, opt.Hosts...), conns: &s.conns, health: b.Overview.Health}
 	logins, err := login.New(opt.Gate, opt.SSO, s.audit.recordLogin)
@@ -124,6 +128,8 @@ func (s *Server) assemble(ctx context.Context, opt Options) (http.Handler, error
 	if err != nil {
 		return nil, err
 	}
+	s.site.System = system
+	logins.OnAppliance = s.dispatcher.onAppliance
 	return s.handler(logins.Handler()), nil
 }
 

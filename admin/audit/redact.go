@@ -12,7 +12,7 @@ const (
 )
 
 // secretName matches the names of fields that hold secrets.
-var secretName = regexp.MustCompile(`(?i)^(old|new)$|pass(word|phrase)|secret|token|webhook|credential|private|(^|_)key$|authorization|cookie`)
+var secretName = regexp.MustCompile(`(?i)^(old|new|settings_yaml)$|pass(word|phrase)|secret|token|webhook|credential|private|(^|_)key$|authorization|cookie`)
 
 // Redact returns a JSON body without its secrets. It returns nil if the body is not JSON, and a short note if it is too long.
 func Redact(body []byte) json.RawMessage {

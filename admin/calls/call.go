@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 	"slices"
@@ -36,7 +37,8 @@ type Spec struct {
 	In               reflect.Type
 	Body, Out        reflect.Type // of the JSON bodies; nil for none
 	Bytes            bool         // the response is Bytes
-	Upload           bool         // the request's body is a []byte that is sent as it is
+	Upload           bool         // the request's body is sent as it is
+	Streamed         bool         // that body is an io.Reader instead of a []byte
 
 	forAdmins func(in any) bool
 }
@@ -62,6 +64,8 @@ func declare[In, Out any](id, route string, s Spec) Call[In, Out] {
 	s.Params = paramsOf(s.In)
 	if f, ok := s.In.FieldByName("Body"); ok && f.Type == reflect.TypeFor[[]byte]() {
 		s.Upload = true
+	} else if ok && f.Type == reflect.TypeFor[io.Reader]() {
+		s.Upload, s.Streamed = true, true
 	} else if ok {
 		s.Body = f.Type
 	}

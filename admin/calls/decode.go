@@ -34,7 +34,9 @@ func (s *Spec) Decode(r Request) (any, error) {
 			}
 		}
 	}
-	if s.Upload {
+	if s.Streamed {
+		v.FieldByName("Body").Set(reflect.ValueOf(&r.Stream).Elem())
+	} else if s.Upload {
 		v.FieldByName("Body").SetBytes(r.Body)
 	}
 	if s.Body != nil {

@@ -3,6 +3,7 @@ package calls
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -28,7 +29,12 @@ func (s *Spec) Encode(in any) (r Request, err error) {
 		}
 	}
 	if s.Upload {
-		r.Body = v.FieldByName("Body").Bytes()
+		switch body := v.FieldByName("Body").Interface().(type) {
+		case []byte:
+			r.Body = body
+		case io.Reader:
+			r.Stream = body
+		}
 		r.Header.Set("Content-Type", "application/octet-stream")
 	}
 	if s.Body != nil {

@@ -3,6 +3,7 @@ package calls
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -104,6 +105,7 @@ type Request struct {
 	Query  url.Values
 	Header http.Header
 	Body   []byte
+	Stream io.Reader // instead of Body, for a call that is Streamed
 }
 
 // URL returns path and query of a request.

@@ -210,7 +210,11 @@ func decodeAnswer(resp *http.Response, out any) error {
 
 // send makes the request; the caller closes the body.
 func (c *Client) send(ctx context.Context, method, path string, r calls.Request) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(r.Body))
+	var body io.Reader = bytes.NewReader(r.Body)
+	if r.Stream != nil {
+		body = io.NopCloser(r.Stream) // the caller owns it
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.base+path, body)
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,8 @@ const formBytesMax = 16 << 10
 
 // Pages serves /setup, /login and /logout.
 type Pages struct {
+	OnAppliance bool // the hints name the appliance's screen instead of commands; set it before Handler
+
 	gate *auth.Gate
 	tmpl *template.Template
 	sso  SSO // nil without an identity provider
@@ -53,6 +55,7 @@ func New(g *auth.Gate, sso SSO, note Note) (*Pages, error) {
 // view is what a page shows.
 type view struct {
 	Error, Name, Next, Token, SSO, CSRF string
+	OnAppliance                         bool
 }
 
 // Handler serves the pages; anything else below them is not found.
@@ -77,6 +80,7 @@ func style(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *Pages) show(w http.ResponseWriter, status int, name string, v view) {
+	v.OnAppliance = p.OnAppliance
 	var b bytes.Buffer
 	if err := p.tmpl.ExecuteTemplate(&b, name, v); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

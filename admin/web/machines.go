@@ -173,7 +173,7 @@ func machinesParts(_ context.Context, v *visit) ([]part, error) {
 		table = part{"machines", "problem", api.ProblemOf(err)}
 	}
 	next := part{"next", "nothing", nil}
-	if steps, incomplete := nextStepsOf(v.status, hasReceivers(v)); incomplete {
+	if steps, incomplete := v.nextSteps(); incomplete {
 		next = part{"next", "nextsteps", steps}
 	}
 	top, busy := in.banners(v.status), activityOf(v.status, "")

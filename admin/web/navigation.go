@@ -43,8 +43,12 @@ func (e navEntry) Contains(nav string) bool {
 func (s layoutData) Navigation() []navEntry {
 	link := func(name, path, text string, below ...navEntry) navEntry { return navEntry{name, path, text, below} }
 	pair, events, manual := link("pair", pairPath, "Pair"), link("events", "/events", "Events"), link("manual", api.ManualPath, "Manual")
+	last := []navEntry{manual}
+	if s.Status.Appliance && s.Viewer.MayAdminister() {
+		last = []navEntry{link("system", "/system", "System"), manual}
+	}
 	if pairOf(s.Status).Role == api.PairSecondary {
-		return []navEntry{pair, events, manual}
+		return append([]navEntry{pair, events}, last...)
 	}
 	out := []navEntry{link("machines", "/machines", "Machines")}
 	storage := link("storage", "/overview", "Storage", link("overview", "/overview", "Overview"), link("volumes", "/volumes", "Volumes"),
@@ -61,7 +65,7 @@ func (s layoutData) Navigation() []navEntry {
 	jobs, settings := link("jobs", "/jobs", "Jobs"), link("settings", "/settings", "Settings")
 	if s.Scope.OnlyMachines() {
 		storage.Text, storage.Below = "Details", append(storage.Below, jobs, events)
-		return append(out, settings, storage, manual)
+		return slices.Concat(out, []navEntry{settings, storage}, last)
 	}
-	return append(out, storage, jobs, events, settings, manual)
+	return slices.Concat(out, []navEntry{storage, jobs, events, settings}, last)
 }

@@ -41,8 +41,46 @@ func nextStepsOf(st api.Status, hasReceivers bool) (_ nextSteps, some bool) {
 		}
 	}
 	n.Plan = provider && len(st.Plans) == 0 && st.Situation == nil // a situation leads to that step itself
+	if st.Appliance {                                              // it has no hypervisor of its own, and serves volumes without a plan
+		n.Plan = false
+	}
 	n.Receiver = !hasReceivers
 	return n, n != nextSteps{AtProvider: provider}
+}
+
+// nextStepsCard is nextSteps with what its buttons need.
+type nextStepsCard struct {
+	nextSteps
+	Sources []gatewayLink       // at a node: the gateways of other sites
+	Served  []api.MachineStatus // at a node: the groups of other sites whose volumes this site serves
+	Admin   bool
+}
+
+// nextSteps returns the card, and whether any step is left. The gateway of a standby appliance does not count as a connected one.
+func (v *visit) nextSteps() (_ nextStepsCard, some bool) {
+	steps, some := nextStepsOf(v.status, hasReceivers(v))
+	card := nextStepsCard{nextSteps: steps, Admin: v.viewer.MayAdminister()}
+	if !v.atNode() || !v.status.Appliance {
+		return card, some
+	}
+	list, _ := v.site.opt.Source.MachineList() // a daemon that has not started has no next step
+	for _, m := range list.Items {
+		if m.Kind == "" && canFailBack(m) {
+			card.Served = append(card.Served, m)
+		}
+	}
+	if !steps.Machine {
+		return card, some || len(card.Served) > 0
+	}
+	for _, host := range list.Hosts {
+		if !host.Standby {
+			card.Sources = append(card.Sources, v.gatewayLink(list, host.Gateway))
+		}
+	}
+	if len(card.Sources) == 0 {
+		card.Gateway = v.status.Addresses.Provider
+	}
+	return card, some
 }
 
 // hasReceivers reports whether alerts are sent anywhere.

@@ -40,5 +40,5 @@ func pairOf(st api.Status) api.Pair {
 
 // onlyAtPrimary reports whether this is the secondary of a pair, and the page needs the primary's data.
 func (v *visit) onlyAtPrimary() bool {
-	return pairOf(v.status).Role == api.PairSecondary && !slices.Contains([]string{"pair", "events", "manual"}, v.page.nav)
+	return pairOf(v.status).Role == api.PairSecondary && !slices.Contains([]string{"pair", "events", "system", "manual"}, v.page.nav)
 }

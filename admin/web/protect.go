@@ -44,7 +44,8 @@ func (s *Site) protectPage() *page {
 
 func openProtect(ctx context.Context, v *visit) error {
 	form := protectForm{Only: v.query("vm"), Done: v.query("done") != "" && v.wayBack() != nil}
-	if !v.atNode() && !v.streams() && !form.Done && v.viewer.MayAdminister() {
+	hasVMs := !v.atNode() && !v.status.Appliance
+	if hasVMs && !v.streams() && !form.Done && v.viewer.MayAdminister() {
 		uri := v.query("libvirt")
 		for _, vm := range v.status.UnprotectedVMs {
 			if uri == "" && vm.Name != "" && vm.Name == form.Only {

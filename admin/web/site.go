@@ -12,6 +12,8 @@ import (
 
 // Site serves the pages of one process. Its only state is the history of recent rates.
 type Site struct {
+	System System // on an appliance, set it before the first request
+
 	opt     Options
 	assets  *assets
 	history *history
@@ -68,9 +70,13 @@ type templates func() (*template.Template, error)
 // which hosts wait during a takeover.
 func (s *Site) parseOnce(file string) templates {
 	return sync.OnceValues(func() (*template.Template, error) {
-		t := template.New(file).Funcs(s.functions()).Funcs(applianceFunctions(s.opt.Source.Status().Appliance))
-		return t.ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/groupparts.html",
-			"templates/machineparts.html", "templates/timelineparts.html", path.Join("templates", file))
+		names := []string{"templates/layout.html", "templates/parts.html", "templates/groupparts.html", "templates/machineparts.html",
+			"templates/timelineparts.html", path.Join("templates", file)}
+		onAppliance := s.opt.Source.Status().Appliance
+		if onAppliance {
+			names = append(names, "templates/applianceparts.html")
+		}
+		return template.New(file).Funcs(s.functions()).Funcs(applianceFunctions(onAppliance)).ParseFS(files, names...)
 	})
 }
 

@@ -24,7 +24,7 @@ for unit in systemd-resolved systemd-timesyncd; do
 done
 chroot "$root" systemctl -q disable systemd-resolved systemd-timesyncd
 chroot "$root" systemctl -q enable systemd-networkd systemd-networkd-wait-online systemd-resolved systemd-timesyncd weir-setup weir-welcome weir-confirm weir-console@tty1 weir-console@ttyS0 \
-	weir-up weir-gateway weir-provider
+	weir-system.socket weir-up weir-gateway weir-provider
 # shellcheck disable=SC2046 # one unit a word
 chroot "$root" systemctl -q mask $(grep -v '^#' "$here/masked")
 grep -v '^#' "$here/removed" | while read -r path; do

@@ -56,10 +56,11 @@ func (s *Port) Start(backend admin.Backend) error {
 	if l, err = s.adminTLS(l); err != nil {
 		return errors.Join(err, plain.Close())
 	}
-	page := "http://" + pageHost(l.Addr(), s.proc.Config.Hosts) + "/"
+	scheme := "http://"
 	if s.web != nil {
-		page = "https://" + pageHost(l.Addr(), s.proc.Config.Hosts) + "/"
+		scheme = "https://"
 	}
+	page := scheme + s.pageHost(l.Addr(), s.proc.Config.Hosts) + "/"
 	log := s.proc.Log.With("room", "admin")
 	dir := filepath.Join(s.proc.Config.Data, daemon.AdminDir)
 	gate, err := auth.Open(auth.Options{Dir: dir, Files: s.proc.Files, Local: s.Token, Sessions: s.browsers, Logger: log, Follow: s.proc.Secondary != nil})
@@ -77,13 +78,14 @@ func (s *Port) Start(backend admin.Backend) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	endpoint := admin.Endpoint{Address: pageHost(l.Addr(), nil)} // agents verify the port's own certificate, and a configured name may be that of a proxy
+	endpoint := admin.Endpoint{Address: s.pageHost(l.Addr(), nil)} // agents verify the port's own certificate, and a configured name may be that of a proxy
 	if s.web != nil {
 		endpoint.Certificate = s.web.PEM
 	}
 	server, err := admin.New(admin.Options{
 		Backend: backend, Journal: s.proc.Journal, Logger: log, Gate: gate, SSO: provider, Dir: s.ownDir(daemon.AdminDir), Files: s.proc.Files,
 		Loopback: local, Proxies: proxies, Hosts: s.proc.HostNames(), Endpoint: endpoint, Secondary: s.proc.Secondary,
+		SystemSocket: s.proc.SystemSocket(),
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -98,6 +100,9 @@ func (s *Port) Start(backend admin.Backend) error {
 	s.proc.SetAddresses(func(at *api.Addresses) {
 		at.Admin, at.Page = l.Addr().String(), page
 	})
+	if s.proc.OnAppliance() {
+		s.followAddress(scheme)
+	}
 	return nil
 }
 
@@ -117,8 +122,8 @@ func (s *Port) adminListener() (net.Listener, error) {
 }
 
 // pageHost returns the address at which a browser reaches a. A wildcard address is replaced by the first of hosts, or else by the
-// computer's name.
-func pageHost(a net.Addr, hosts []string) string {
+// computer's name. The name of an appliance is rarely in the DNS, so its IP address is used.
+func (s *Port) pageHost(a net.Addr, hosts []string) string {
 	t, ok := a.(*net.TCPAddr)
 	if !ok || !t.IP.IsUnspecified() {
 		return a.String()
@@ -126,10 +131,39 @@ func pageHost(a net.Addr, hosts []string) string {
 	h, err := os.Hostname()
 	if len(hosts) > 0 {
 		h = hosts[0]
+	} else if ip := s.applianceAddress(); ip != "" {
+		h = ip
 	} else if err != nil {
 		h = "localhost"
 	}
 	return net.JoinHostPort(strings.ToLower(h), strconv.Itoa(t.Port))
+}
+
+// applianceAddress returns an address of an appliance's first card that has one, preferring IPv4. It returns "" on other computers.
+func (s *Port) applianceAddress() (found string) {
+	if !s.proc.OnAppliance() {
+		return ""
+	}
+	all, _ := net.InterfaceAddrs() // after an error, the caller uses the name
+	for _, a := range all {
+		n, ok := a.(*net.IPNet)
+		switch {
+		case !ok || !n.IP.IsGlobalUnicast():
+		case n.IP.To4() != nil:
+			return n.IP.String()
+		case found == "":
+			found = n.IP.String()
+		}
+	}
+	return found
+}
+
+// followAddress keeps the published URL of the console current, because an appliance's network changes without a restart.
+func (s *Port) followAddress(scheme string) {
+	s.proc.Closers.Every("address of the console", adminLook, func(context.Context) {
+		page := scheme + s.pageHost(s.listener.Addr(), s.proc.Config.Hosts) + "/"
+		s.proc.SetAddresses(func(at *api.Addresses) { at.Page = page })
+	})
 }
 
 func isLoopback(a net.Addr) bool {

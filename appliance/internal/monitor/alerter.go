@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/noshell"
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
@@ -87,6 +88,11 @@ func (a *Alerter) Evaluate(now time.Time) {
 	st, site := a.overview.judgedStatus()
 	f := a.facts(now, st)
 	seen, groupOf := alerts.Evaluate(f), alerts.GroupsOf(&f.Status)
+	if a.proc.OnAppliance() {
+		for i, o := range seen {
+			seen[i].Action = noshell.Advice(o.Rule, o.Action)
+		}
+	}
 	a.mu.Lock()
 	a.hearHosts(f)
 	a.mu.groupOf, a.mu.facts = groupOf, f
@@ -118,6 +124,11 @@ func (a *Alerter) Evaluate(now time.Time) {
 func (a *Alerter) hearHosts(f *alerts.Facts) {
 	if seen, _, _ := a.overview.cluster.Latest(); seen != nil && !a.proc.HasGateway() {
 		f.Relayed = relayedAlerts(otherHosts(seen, a.proc.CertName))
+		if a.proc.OnAppliance() {
+			for i, r := range f.Relayed {
+				f.Relayed[i].Action = noshell.Advice(r.Rule, r.Action)
+			}
+		}
 		a.mu.engine.SetRelayed(f.Relayed)
 		a.Sender.Outbox.SetPeers(mailPeers(seen, a.proc.CertName))
 	} else if a.mu.facts != nil {

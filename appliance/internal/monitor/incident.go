@@ -147,8 +147,11 @@ func situationMail(s api.Situation, overall string, st *api.Status) string {
 	if s.At == "" {
 		s.At = st.Node
 	}
+	if s.Command != "" && !st.Appliance {
+		parts = append(parts, api.Step("In a terminal on "+s.At, s.Command))
+	}
 	if s.Command != "" {
-		parts = append(parts, api.Step("In a terminal on "+s.At, s.Command), "Runbook: "+page+api.ManualPath+api.RunbookOf(api.RuleGatewaySilent))
+		parts = append(parts, "Runbook: "+page+api.ManualPath+api.RunbookOf(api.RuleGatewaySilent))
 	}
 	return strings.Join(parts, "\n\n") + "\n"
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/noshell"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -126,6 +127,9 @@ func (s *Overview) health(st *api.Status) api.Health {
 	}
 	if h.State == api.HealthDegraded || h.State == api.HealthFailed {
 		h.Runbook = api.RunbookOf(cmp.Or(h.Rule, api.RuleHealth))
+		if s.proc.OnAppliance() {
+			h.Action = noshell.Advice(cmp.Or(h.Rule, api.RuleHealth), h.Action)
+		}
 	}
 	return h
 }
@@ -212,6 +216,9 @@ func (s *Overview) judgedStatus() (api.Status, judge.SiteVerdict) {
 	facts.Node = s.proc.CertName // as the cluster's records name this daemon
 	site := judge.Site(&facts, list, pages)
 	st.Situation = site.Situation
+	if st.Appliance && st.Situation != nil && st.Situation.Stage == api.SiteEmpty { // its step is to protect VMs
+		st.Situation = nil
+	}
 	return st, site
 }
 
