@@ -69,7 +69,7 @@ type barPart struct {
 func overviewParts(ctx context.Context, v *visit) ([]part, error) {
 	groups := groupViews(v, v.status.Groups...)
 	parts := []part{{"health", "banners", systemBanners(v.status)}}
-	steps, incomplete := nextStepsOf(v.status, hasReceivers(v))
+	steps, incomplete := v.nextSteps()
 	switch {
 	case len(groups) == 0 && !incomplete:
 		parts = append(parts, part{"nogroups", "nogroups", v.status})

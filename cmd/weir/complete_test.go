@@ -38,7 +38,10 @@ func TestCompletionsAreWhole(t *testing.T) {
 }
 
 // withoutCommand are the calls that only pages and programs make.
-var withoutCommand = []string{"getMe", "changePassword", "getUser", "listDecisions", "listGroups",
+var withoutCommand = []string{
+	"getSystem", "growDataDisk", "getSystemNetwork", "setSystemNetwork", "getServiceSettings", "setServiceSettings", "takeServiceBackup",
+	"getServiceBundle", "getSystemLog", "getSystemProgram", "installUpdate", "rollBackSystem", "restartSystem", "recoverSystem",
+	"getMe", "changePassword", "getUser", "listDecisions", "listGroups",
 	"listDiskCandidates", "chooseDisk", "getVolumeTraffic"}
 
 // Every call is made by a command, itself or through a method of the client.

@@ -46,7 +46,7 @@ func Command() *cobra.Command {
 	add("confirm", "Confirm a new version once its services are up", "Waits until the services are up, and makes the running version permanent. If they are not up within ten\n"+
 		"minutes, it reboots into the previous version.", cobra.NoArgs, confirmVersion)
 	add("rollback", "Return to the previous version", "Selects the previous version for the next boot.", cobra.NoArgs, rollBack)
-	c.AddCommand(updateCommand(), keyCommand(), signCommand())
+	c.AddCommand(systemCommand(), updateCommand(), keyCommand(), signCommand())
 	return c
 }
 
