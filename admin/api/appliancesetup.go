@@ -35,11 +35,12 @@ type SetupDisk struct {
 
 // SetupState describes an appliance that waits for its set-up.
 type SetupState struct {
-	Unset    string        `json:"unset" doc:"why the appliance is not set up"`
-	Disks    []SetupDisk   `json:"disks"`
-	Cards    []NetworkCard `json:"cards"`
-	Hostname string        `json:"hostname,omitempty" doc:"from the previous set-up"`
-	Role     ApplianceRole `json:"role,omitempty" enum:"standby,gateway,node,trial" doc:"from the previous set-up"`
+	Unset     string        `json:"unset" doc:"why the appliance is not set up"`
+	Disks     []SetupDisk   `json:"disks"`
+	Cards     []NetworkCard `json:"cards"`
+	Hostname  string        `json:"hostname,omitempty" doc:"from the previous set-up"`
+	Advertise string        `json:"advertise,omitempty" doc:"from the previous set-up"`
+	Role      ApplianceRole `json:"role,omitempty" enum:"standby,gateway,node,trial" doc:"from the previous set-up"`
 }
 
 // SetupRequest sets up an appliance. Existing data is kept.
@@ -53,6 +54,7 @@ type SetupRequest struct {
 	Advertise string        `json:"advertise,omitempty" doc:"HOST or HOST:PORT at which others reach this node, if not at the address of this request"`
 
 	ReplaceStandby bool `json:"replace_standby,omitempty" doc:"the gateway leaves a cluster that is lost, and keeps its volumes"`
+	ResetSettings  bool `json:"reset_settings,omitempty" doc:"the services get default settings instead of those from before"`
 }
 
 // SetupResult describes an appliance whose services have started.

@@ -94,12 +94,12 @@ func TestSetupTokenIsReplaced(t *testing.T) {
 
 func TestPasswords(t *testing.T) {
 	for _, p := range []string{"", "short", "aaaaaaaaaaaaaaaa", strings.Repeat("ab", passwordMax), "bad\xff\xfe password", "nul\x00in the middle", "alice-12345"[:10]} {
-		if err := checkPassword("alice", p); !errors.Is(err, api.ErrInvalid) {
+		if err := CheckPassword("alice", p); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%.20q: %v", p, err)
 		}
 	}
 	for _, p := range []string{good, "пароль из слов", "alice in the wonderland"} {
-		if err := checkPassword("alice", p); err != nil {
+		if err := CheckPassword("alice", p); err != nil {
 			t.Errorf("%q: %v", p, err)
 		}
 	}

@@ -37,8 +37,8 @@ const (
 // hashing limits concurrent password hashing, and with it the memory and CPU taken from the frontends.
 var hashing = make(chan struct{}, 2)
 
-// checkPassword refuses a password that is too easy to guess or is not valid text.
-func checkPassword(name, password string) error {
+// CheckPassword refuses a password that is too easy to guess or is not valid text.
+func CheckPassword(name, password string) error {
 	switch n := utf8.RuneCountInString(password); {
 	case !utf8.ValidString(password) || strings.ContainsRune(password, 0):
 		return fmt.Errorf("%w: the password is not valid text", api.ErrInvalid)

@@ -64,7 +64,7 @@ func (g *Gate) addUser(ctx context.Context, in api.UserCreate, also func(*conten
 	if err := checkName(in.Name); err != nil {
 		return api.User{}, err
 	}
-	if err := checkPassword(in.Name, in.Password); err != nil {
+	if err := CheckPassword(in.Name, in.Password); err != nil {
 		return api.User{}, api.At("password", err)
 	}
 	h, err := hashPassword(ctx, in.Password)
@@ -127,7 +127,7 @@ func (g *Gate) DeleteUser(name string) error {
 
 // SetPassword replaces a user's password; all their sessions end, except the one that is given.
 func (g *Gate) SetPassword(ctx context.Context, name, password string, except Caller) error {
-	if err := checkPassword(name, password); err != nil {
+	if err := CheckPassword(name, password); err != nil {
 		return api.At("password", err)
 	}
 	h, err := hashPassword(ctx, password)
@@ -153,7 +153,7 @@ func (g *Gate) ChangePassword(ctx context.Context, who Caller, old, password str
 	if err := g.checkLogin(ctx, who.Name, old, who.Address); err != nil {
 		return api.At("old", err)
 	}
-	if err := checkPassword(who.Name, password); err != nil {
+	if err := CheckPassword(who.Name, password); err != nil {
 		return api.At("new", err)
 	}
 	return g.SetPassword(ctx, who.Name, password, who)

@@ -6,6 +6,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/appliance/setup/service"
 )
 
 // setStandbyDirectory gives all machines of a new cluster standby disks. It leaves a cluster alone that has groups or such a default.
@@ -16,7 +17,7 @@ func (p *planner) setStandbyDirectory() {
 	}
 	dir := dirs[len(dirs)-1] // the one that this set-up has added, if any
 	p.add(func(ctx context.Context) error {
-		return atNode(ctx, func(ctx context.Context, node *client.Client) error {
+		return atNode(ctx, service.Provider.Data(), func(ctx context.Context, node *client.Client) error {
 			placement, err := client.Do(ctx, node, calls.GetPlacement, calls.None{})
 			if err != nil || placement.Groups > 0 {
 				return err

@@ -29,7 +29,7 @@ func (p *planner) replaceStandby(ctx context.Context, token string, via []string
 	if err != nil {
 		return api.Advise(fmt.Errorf("%w: --replace-standby needs the token of the new standby host", api.ErrInvalid), "%s", tokenAdvice)
 	}
-	former, restored := g.knownNodes(), g.belongsTo(t)
+	former, restored := g.knownNodes(g.role.Data()), g.belongsTo(t)
 	if restored {
 		former = slices.DeleteFunc(former, func(a string) bool { return slices.Contains(t.Addresses, a) || slices.Contains(via, a) })
 	}
@@ -58,7 +58,7 @@ func (p *planner) replaceStandby(ctx context.Context, token string, via []string
 			return err
 		}
 		defer p.ActAsOwner(g.role.Data())()
-		return errors.Join(certs.SaveMembers(durable.Files{}, g.certs(), addresses), certs.SaveMembers(durable.Files{}, g.role.Data(), addresses))
+		return g.saveNodes(g.role.Data(), addresses)
 	}, "Stop %s, and give up the lost standby host with its recovery points. All data is then sent to %s.", g.role.Unit(), addresses[0])
 	return nil
 }
@@ -68,10 +68,15 @@ func (s *settings) belongsTo(t enroll.Token) bool {
 }
 
 // knownNodes returns the addresses at which a gateway looks for its cluster.
-func (s *settings) knownNodes() []string {
+func (s *settings) knownNodes(data string) []string {
 	joined, _ := certs.Members(s.certs()) // the gateway cannot use an unreadable list either
-	learned, _ := certs.Members(s.role.Data())
+	learned, _ := certs.Members(data)
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Providers, joined, learned))))
+}
+
+// saveNodes replaces the addresses that a gateway has learned.
+func (s *settings) saveNodes(data string, addresses []string) error {
+	return errors.Join(certs.SaveMembers(durable.Files{}, s.certs(), addresses), certs.SaveMembers(durable.Files{}, data, addresses))
 }
 
 // firstAnswering returns an address at which a node proves that it belongs to the gateway's cluster, or "".

@@ -160,7 +160,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 	}
 	if gateway.identity == nil {
 		p.add(func(ctx context.Context) error {
-			t, err := createToken(ctx, "")
+			t, err := GatewayToken(ctx, service.Provider.Data(), "")
 			if err != nil {
 				return err
 			}
@@ -175,7 +175,7 @@ func Standby(ctx context.Context, o Options) ([]Change, error) {
 // SourceToken returns a token with which any number of source hosts can join the cluster of this standby host, and the addresses
 // to which they connect.
 func SourceToken(ctx context.Context) (api.JoinToken, []string, error) {
-	t, err := createToken(ctx, enroll.NewGateways)
+	t, err := GatewayToken(ctx, service.Provider.Data(), enroll.NewGateways)
 	if err != nil {
 		return t, nil, err
 	}
@@ -183,8 +183,9 @@ func SourceToken(ctx context.Context) (api.JoinToken, []string, error) {
 	return t, parsed.Addresses, err
 }
 
-func createToken(ctx context.Context, name string) (t api.JoinToken, err error) {
-	err = atNode(ctx, func(ctx context.Context, node *client.Client) error {
+// GatewayToken asks the node that runs in data for a join token. name may be empty, or enroll.NewGateways.
+func GatewayToken(ctx context.Context, data, name string) (t api.JoinToken, err error) {
+	err = atNode(ctx, data, func(ctx context.Context, node *client.Client) error {
 		t, err = node.CreateJoinToken(ctx, api.JoinTokenCreate{Role: string(certs.Gateway), Name: name, Seconds: int64(tokenLife.Seconds())})
 		return err
 	})
@@ -192,8 +193,8 @@ func createToken(ctx context.Context, name string) (t api.JoinToken, err error) 
 }
 
 // atNode repeats a call while this host's node, which may have just started, has no leader.
-func atNode(ctx context.Context, call func(context.Context, *client.Client) error) error {
-	node, err := client.New(client.Options{Data: service.Provider.Data()})
+func atNode(ctx context.Context, data string, call func(context.Context, *client.Client) error) error {
+	node, err := client.New(client.Options{Data: data})
 	if err != nil {
 		return err
 	}

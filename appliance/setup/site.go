@@ -26,16 +26,20 @@ func (p *planner) joinSite(ctx context.Context) {
 		}
 	}
 	p.add(func(ctx context.Context) error {
-		return atNode(ctx, func(ctx context.Context, node *client.Client) error {
-			site, err := siteOf(ctx, node, p.Name)
-			if err != nil {
-				return err
-			}
-			site = api.Site{Name: cmp.Or(site.Name, standbySite), Gateways: []string{gateway}, Nodes: []string{p.Name}}
-			_, err = client.Do(ctx, node, calls.ChangeSite, calls.With[api.SiteChange]{Body: api.SiteChange{Site: site}})
-			return err
+		return atNode(ctx, service.Provider.Data(), func(ctx context.Context, node *client.Client) error {
+			return addToSite(ctx, node, p.Name, gateway)
 		})
 	}, "Record that gateway %s is at the site of node %s, so that it may take over machines for a failback.", gateway, p.Name)
+}
+
+func addToSite(ctx context.Context, node *client.Client, nodeName, gatewayName string) error {
+	site, err := siteOf(ctx, node, nodeName)
+	if err != nil {
+		return err
+	}
+	site = api.Site{Name: cmp.Or(site.Name, standbySite), Gateways: []string{gatewayName}, Nodes: []string{nodeName}}
+	_, err = client.Do(ctx, node, calls.ChangeSite, calls.With[api.SiteChange]{Body: api.SiteChange{Site: site}})
+	return err
 }
 
 // siteOf returns the zero Site for a node that is in none.

@@ -8,16 +8,20 @@ import (
 	"io"
 	"strings"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/image/firstboot"
 	"github.com/weirstor/weir/appliance/image/slots"
 )
 
 // Machine is the appliance that the console configures.
 type Machine interface {
-	UnconfiguredReason() string
-	Disks() []firstboot.Disk
+	Status(ctx context.Context) firstboot.Status
+	Disks() []api.SetupDisk
+	TrialSettings() firstboot.Settings
 	Configure(ctx context.Context, s firstboot.Settings) ([]string, error)
-	Readdress(ctx context.Context, n *firstboot.Network) error
+	Reopen(ctx context.Context) error
+	ReplaceNetwork(ctx context.Context, cards []api.NetworkCard) error
+	ResetPassword(ctx context.Context, user, password string) error
 	Start(ctx context.Context, roles []string) error
 }
 
@@ -37,15 +41,17 @@ var (
 
 // Console is an interactive text menu for one user. It is not safe for concurrent use.
 type Console struct {
-	In       io.Reader
-	Out      io.Writer
-	Machine  Machine
-	Versions Versions
-	Status   func() []string                                 // returns lines about name, addresses and services
-	Update   func() (io.ReadCloser, error)                   // opens the update file on an attached disk
-	Run      func(ctx context.Context, args ...string) error // runs a program
+	In        io.Reader
+	Out       io.Writer
+	Machine   Machine
+	Versions  Versions
+	IsScreen  bool                                            // Out can be cleared, unlike a serial port
+	HideInput func() (restore func())                         // turns the echo off
+	Update    func() (io.ReadCloser, error)                   // opens the update file on an attached disk
+	Run       func(ctx context.Context, args ...string) error // runs a program
 
-	lines *bufio.Scanner
+	lines       *bufio.Scanner
+	lastMessage string // printed since the last input
 }
 
 // lineBytesMax is the maximum length of an input line.
@@ -60,10 +66,11 @@ type action struct {
 var actions = []action{
 	{"s", "set up", (*Console).setUp},
 	{"n", "network", (*Console).network},
-	{"u", "update from an attached disk", (*Console).update},
-	{"b", "return to the previous version", (*Console).rollback},
+	{"w", "reset a password", (*Console).resetPassword},
 	{"r", "restart", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "reboot") }},
 	{"p", "power off", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "poweroff") }},
+	{"u", "update from an attached disk", (*Console).update},
+	{"b", "return to the previous version", (*Console).rollback},
 }
 
 // Serve shows the state and runs the user's commands. It returns io.EOF when In ends.
@@ -71,11 +78,11 @@ func (c *Console) Serve(ctx context.Context) error {
 	c.lines = bufio.NewScanner(c.In)
 	c.lines.Buffer(nil, lineBytesMax)
 	for {
-		c.show()
-		line, err := c.ask("weir> ")
+		line, err := c.awaitCommand(ctx)
 		if err != nil {
 			return err
 		}
+		c.lastMessage = ""
 		if line == "" {
 			continue
 		}
@@ -97,11 +104,19 @@ func (c *Console) Serve(ctx context.Context) error {
 	}
 }
 
-func (c *Console) say(format string, args ...any) { fmt.Fprintf(c.Out, format+"\n", args...) }
+func (c *Console) say(format string, args ...any) {
+	c.lastMessage = fmt.Sprintf(format, args...)
+	fmt.Fprintln(c.Out, c.lastMessage)
+}
 
-// ask prints prompt and returns the next input line, trimmed.
-func (c *Console) ask(prompt string) (string, error) {
-	fmt.Fprint(c.Out, prompt)
+// ask prints a question and returns the next input line, trimmed.
+func (c *Console) ask(question string) (string, error) {
+	c.lastMessage = ""
+	fmt.Fprint(c.Out, question)
+	return c.readLine()
+}
+
+func (c *Console) readLine() (string, error) {
 	if !c.lines.Scan() {
 		if err := c.lines.Err(); err != nil {
 			return "", err
@@ -115,27 +130,4 @@ func (c *Console) ask(prompt string) (string, error) {
 func (c *Console) confirm(format string, args ...any) (bool, error) {
 	line, err := c.ask(fmt.Sprintf(format, args...) + " [yes/no] ")
 	return line == "yes", err
-}
-
-func (c *Console) show() {
-	c.say("")
-	trial := ""
-	if c.Versions.OnTrial() {
-		trial = ", on trial"
-	}
-	c.say("Weir appliance %s%s", c.Versions.Running(), trial)
-	for _, line := range c.Status() {
-		c.say("  %s", line)
-	}
-	if why := c.Machine.UnconfiguredReason(); why != "" {
-		c.say("  not set up: %s", why)
-	}
-	if e, err := c.Versions.Env(); err == nil && e.Previous != "" {
-		c.say("  previous version: %s", e.Previous)
-	}
-	var keys []string
-	for _, a := range actions {
-		keys = append(keys, a.key+" "+a.text)
-	}
-	c.say("  %s; Enter shows this again", strings.Join(keys, ", "))
 }

@@ -1,6 +1,7 @@
 package firstboot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ const (
 	lockPath  = "run/weir/lock"
 )
 
+// WelcomeUnit is the service that serves the set-up form, and that confirms a later seed.
+const WelcomeUnit = "weir-welcome.service"
+
 // ErrIsSetUp means that the appliance is already configured.
 var ErrIsSetUp = errors.New("the appliance is already set up")
 
@@ -31,9 +35,14 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	if err == nil || ctx.Err() != nil {
 		return roles, err
 	}
-	m.Say("%v", err)
-	path := filepath.Join(m.Root, unsetPath)
-	asks := errors.Join(m.removeRoleConfigs(), os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(err.Error()), 0o644), m.writeNetwork(m.networkSettings()))
+	hasMedia := len(m.labelled(seedLabels...)) > 0 || len(m.dataDisks("")) > 0
+	isNew := !hasMedia && m.savedDataDiskID() == ""
+	if isNew || errors.Is(err, ErrNoSettings) {
+		m.Say("%v", err)
+	} else {
+		m.setLastError(err)
+	}
+	asks := errors.Join(m.removeRoleConfigs(), m.writeRunFile(unsetPath, []byte(err.Error())), m.writeNetwork(m.networkSettings()))
 	if errors.Is(err, ErrNoSettings) || errors.Is(err, ErrNoDisk) || errors.Is(err, ErrSeed) {
 		return nil, asks
 	}
@@ -58,7 +67,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	if m.UnconfiguredReason() == "" {
 		return nil, ErrIsSetUp
 	}
-	if err := s.check(); err != nil {
+	if err := cmp.Or(s.check(), m.checkRoles(&s)); err != nil {
 		return nil, err
 	}
 	if err := m.takeDisk(ctx, s.FormatDataDisk); err != nil {
@@ -84,7 +93,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	if err := m.saveDataDiskID(ctx); err != nil {
 		return nil, err
 	}
-	return s.roles(), os.Remove(filepath.Join(m.Root, unsetPath))
+	return s.roles(), m.markConfigured()
 }
 
 // takeDisk mounts the data disk if it is not mounted yet. If no data disk is attached, it ignores the remembered one,
@@ -103,28 +112,24 @@ func (m *Machine) takeDisk(ctx context.Context, format bool) error {
 	return m.mountData(ctx, id, format)
 }
 
-// Readdress replaces the network settings of a configured appliance. A nil n selects DHCP.
-func (m *Machine) Readdress(ctx context.Context, n *Network) error {
+// Reopen stops the roles and serves the set-up form again. The saved settings stay, so a restart returns to them.
+func (m *Machine) Reopen(ctx context.Context) error {
 	unlock, err := m.lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	s, err := m.savedSettings()
-	if err != nil {
+	if err := m.writeRunFile(unsetPath, []byte("the set-up is being repeated; a restart returns to the previous settings")); err != nil {
 		return err
 	}
-	if s == nil {
-		return ErrNoSettings
-	}
-	s.Network = n
-	if err := s.check(); err != nil {
-		return err
-	}
-	if err := m.saveSettings(s); err != nil {
-		return err
-	}
-	return errors.Join(m.writeNetwork(s), m.Run(ctx, "networkctl", "reload"))
+	return errors.Join(m.stopRoles(ctx, Roles...), m.removeRoleConfigs(), m.Run(ctx, "systemctl", "restart", "--no-block", WelcomeUnit))
+}
+
+// markConfigured ends a set-up whose settings are saved.
+func (m *Machine) markConfigured() error {
+	m.setLastError(nil)
+	return errors.Join(os.RemoveAll(filepath.Join(m.Root, earlyCardsPath)), os.RemoveAll(filepath.Join(m.Root, invitationPath)),
+		os.Remove(filepath.Join(m.Root, unsetPath)))
 }
 
 // Start reloads the network configuration and starts the services of the roles.
@@ -151,6 +156,3 @@ func (m *Machine) lock() (func(), error) {
 	}
 	return func() { _ = f.Close() }, nil
 }
-
-// Disk describes a disk as a candidate for the data disk.
-type Disk = api.SetupDisk

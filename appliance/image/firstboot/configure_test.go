@@ -27,11 +27,7 @@ func TestAsked(t *testing.T) {
 	if d := b.Disks(); len(d) != 1 || d[0].Name != "vdb" || d[0].Reason != "" {
 		t.Errorf("disks %+v", d)
 	}
-	answers := Answers{Hostname: "gw1", Address: "10.0.0.5/24", Gateway: "10.0.0.1", Roles: DefaultRoles}
-	s, err := FromAnswers(answers)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := trialSettings(false)
 	if _, err := b.Configure(t.Context(), s); !errors.Is(err, ErrNoDisk) {
 		t.Errorf("nobody agreed to format: %v", err)
 	}
@@ -51,12 +47,6 @@ func TestAsked(t *testing.T) {
 	}
 	if _, err := b.Configure(t.Context(), s); !errors.Is(err, ErrIsSetUp) {
 		t.Errorf("a second time: %v", err)
-	}
-	if err := b.Readdress(t.Context(), nil); err != nil || !strings.Contains(b.read(t, "etc/systemd/network/10-weir.network"), "DHCP=yes") {
-		t.Errorf("address by DHCP: %v", err)
-	}
-	if err := b.Readdress(t.Context(), &Network{Address: "x"}); !errors.Is(err, ErrSeed) {
-		t.Errorf("a bad address: %v", err)
 	}
 	b.ran = nil
 	if err := b.Start(t.Context(), roles); err != nil || !slices.Contains(b.ran, "systemctl start --no-block weir-up.service") {

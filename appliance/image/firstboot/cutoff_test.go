@@ -85,10 +85,7 @@ func TestCutOff(t *testing.T) {
 
 // TestConfigureFails makes each step of a manual setup fail. The setup can be retried at once, and after a restart.
 func TestConfigureFails(t *testing.T) {
-	s, err := FromAnswers(Answers{Hostname: "gw1", Format: true, Roles: DefaultRoles})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := trialSettings(true)
 	for _, again := range []bool{true, false} {
 		for n := 1; ; n++ {
 			b := newBench(t)
@@ -140,10 +137,7 @@ func TestUnreadableSettings(t *testing.T) {
 	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.UnconfiguredReason(), "newer") {
 		t.Fatalf("%v, %v, %q", roles, err, b.UnconfiguredReason())
 	}
-	s, err := FromAnswers(Answers{Roles: DefaultRoles})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := trialSettings(false)
 	if roles, err := b.Configure(t.Context(), s); err != nil || len(roles) != 1 {
 		t.Errorf("%v, %v", roles, err)
 	}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/weirstor/weir/admin/api"
 )
 
 // Memory stores the UUID of the data disk on the system disk. The label is not enough: a protected machine whose disk
@@ -61,10 +63,14 @@ func (m *Machine) mountData(ctx context.Context, id string, format bool) error {
 		}
 		found = []string{dev}
 	}
+	return m.mount(ctx, found[0])
+}
+
+func (m *Machine) mount(ctx context.Context, dev string) error {
 	if err := os.MkdirAll(m.data(), 0o750); err != nil {
 		return err
 	}
-	return m.Run(ctx, "mount", "-o", "noatime", found[0], m.data())
+	return m.Run(ctx, "mount", "-o", "noatime", dev, m.data())
 }
 
 // mounted returns the device of the mounted data disk, or "" if none is mounted.
@@ -90,4 +96,39 @@ func (m *Machine) formatted(ctx context.Context, agreed bool) (string, error) {
 	}
 	m.Say("formatting %s as data disk", dev)
 	return dev, m.format(ctx, dev)
+}
+
+// chosenDisk returns the disk with an ID, if it is empty or a data disk.
+func (m *Machine) chosenDisk(id string) (api.SetupDisk, error) {
+	found := slices.DeleteFunc(m.Disks(), func(d api.SetupDisk) bool { return d.ID != id })
+	switch {
+	case id == "":
+		return api.SetupDisk{}, refuse("data_disk", "choose a data disk")
+	case len(found) != 1:
+		return api.SetupDisk{}, refuse("data_disk", "the chosen disk has been detached or changed; choose the data disk again")
+	case found[0].Reason != "" && !found[0].HasData:
+		return api.SetupDisk{}, refuse("data_disk", "the disk %s cannot be used: %s", found[0].Name, found[0].Reason)
+	}
+	return found[0], nil
+}
+
+// useDisk mounts the disk with an ID in place of the present data disk, and formats it first if it is empty. No role may be running.
+func (m *Machine) useDisk(ctx context.Context, id string) error {
+	d, err := m.chosenDisk(id)
+	if err != nil || d.Mounted {
+		return err
+	}
+	dev := filepath.Join(m.Dev, d.Name)
+	if !d.HasData {
+		m.Say("formatting %s as data disk", dev)
+		if err := m.format(ctx, dev); err != nil {
+			return err
+		}
+	}
+	if m.mounted() != "" {
+		if err := m.Run(ctx, "umount", m.data()); err != nil {
+			return err
+		}
+	}
+	return m.mount(ctx, dev)
 }

@@ -68,6 +68,7 @@ func TestSeedOfAServer(t *testing.T) {
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
 			t.Errorf("a read-only seed: %v, %v", roles, err)
 		}
+		must(t, b.ConfirmSeed(t.Context()))
 		if _, err := os.Stat(b.etc("gateway.yaml")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the role of before would start too: %v", err)
 		}
@@ -127,10 +128,7 @@ func TestDataDiskOfAServer(t *testing.T) {
 	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 0 || !strings.Contains(b.UnconfiguredReason(), "is not attached") || b.formatted() > 0 {
 		t.Errorf("without its disk: %v, %v, %q, ran %q", roles, err, b.UnconfiguredReason(), b.ran)
 	}
-	s, err := FromAnswers(Answers{Format: true, Roles: DefaultRoles})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := trialSettings(true)
 	if _, err := b.Configure(t.Context(), s); !errors.Is(err, ErrNoDisk) || b.formatted() > 0 {
 		t.Errorf("with the other one there: %v, ran %q", err, b.ran)
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -123,6 +124,15 @@ func (m *Machine) resolveCards(cards []api.NetworkCard) ([]api.NetworkCard, erro
 		resolved = append(resolved, card)
 	}
 	return resolved, checkCards(resolved)
+}
+
+// ParseMTU returns 0 for an empty text, and a value that all checks refuse for a text that is not a number.
+func ParseMTU(text string) int {
+	mtu, err := strconv.Atoi(cmp.Or(text, "0"))
+	if err != nil {
+		return -1
+	}
+	return mtu
 }
 
 func checkCards(cards []api.NetworkCard) error {

@@ -144,7 +144,8 @@ func (m *Machine) exitMessage(ctx context.Context, role string) string {
 		return ""
 	}
 	message, _, _ := strings.Cut(output[i+len(errorPrefix):], logPrefix)
-	return strings.TrimSpace(message)
+	cause, _, _ := strings.Cut(message, "\n ") // indented lines are advice for a shell
+	return strings.TrimSpace(cause)
 }
 
 // withPrevious adds to the error of a change the outcome of the return to the previous settings.

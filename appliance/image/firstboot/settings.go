@@ -152,7 +152,10 @@ func mainNetwork(cards []api.NetworkCard) *Network {
 	}
 	i := slices.IndexFunc(cards, func(card api.NetworkCard) bool { return card.Gateway != "" })
 	card := cards[max(i, 0)]
-	return NetworkOf(card.Address, card.Gateway, card.DNS)
+	if card.Address == "" {
+		return nil
+	}
+	return &Network{Address: card.Address, Gateway: card.Gateway, DNS: card.DNS}
 }
 
 // clone returns a copy whose roles and network can be replaced.

@@ -55,6 +55,8 @@ func TestBadSeeds(t *testing.T) {
 		"unclean file":    "weir: {roles: {up: {}}, files: {a//b: x}}",
 		"address":         "weir: {roles: {up: {}}, network: {address: 10.0.0.5}}",
 		"gateway":         "weir: {roles: {up: {}}, network: {address: 10.0.0.5/24, gateway: x}}",
+		"card's name":     "weir: {roles: {up: {}}, cards: [{name: ../x}]}",
+		"both networks":   "weir: {roles: {up: {}}, cards: [{name: eth0}], network: {address: 10.0.0.5/24}}",
 		"hostname":        "hostname: \"a b\"\nweir: {roles: {up: {}}}",
 		"a line too many": "hostname: \"a\\nb\"\nweir: {roles: {up: {}}}",
 	} {
@@ -70,6 +72,7 @@ func TestBadSeeds(t *testing.T) {
 func FuzzParseSeed(f *testing.F) {
 	f.Add([]byte(goodSeed), []byte("instance-id: i-1"))
 	f.Add([]byte("weir: {roles: {up: null}}"), []byte{})
+	f.Add([]byte("weir: {roles: {up: }, cards: [{name: eth1, address: 10.0.0.5/24, dns: [], mtu: 9000}]}"), []byte{})
 	f.Fuzz(func(t *testing.T, user, meta []byte) {
 		s, err := ParseSeed(user, meta)
 		if err != nil {

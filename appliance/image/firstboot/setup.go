@@ -25,6 +25,7 @@ type Machine struct {
 	Memory         Memory                                          // nil: every boot is treated as the first
 	Wait, Quiet    time.Duration                                   // timeout for a labelled disk; time for which the disks must be stable
 
+	Ports     Ports                                         // DefaultPorts, except in tests
 	Addresses func(card string) []string                    // InterfaceAddresses, except in tests
 	Output    func(ctx context.Context, unit string) string // returns the last lines that a service has printed
 }
@@ -75,11 +76,14 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 		if seed, err = m.readSeed(ctx, id == "" && s == nil && kerr == nil); err != nil && s == nil {
 			return nil, errors.Join(kerr, err)
 		} else if err != nil {
-			m.Say("%v; the previous settings stay in force", err)
+			m.setLastError(withPrevious(err, nil))
 		}
 	}
 	if kerr != nil && seed == nil {
 		return nil, kerr
+	}
+	if kerr != nil {
+		s = nil
 	}
 	if s, err = m.enforce(ctx, s, seed); err != nil {
 		return nil, err
@@ -91,21 +95,18 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 }
 
 // enforce applies and returns the seed's settings if its instance ID is new. Otherwise, or if that fails, it uses the
-// saved settings.
+// saved settings. A seed replaces saved settings only in ConfirmSeed.
 func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings, error) {
 	if seed != nil && (kept == nil || kept.Instance != seed.Instance) {
 		m.Say("settings of instance %q are taken from the seed", seed.Instance)
-		err := m.apply(ctx, seed)
+		err := m.applySeed(ctx, seed, kept != nil)
 		if err == nil {
-			err = m.restore(seed.backups)
-		}
-		if err == nil {
-			return seed, m.saveSettings(seed)
+			return seed, nil
 		}
 		if kept == nil {
 			return nil, err
 		}
-		m.Say("%v; the previous settings stay in force", err)
+		m.setLastError(withPrevious(err, nil))
 	}
 	if kept == nil {
 		return nil, ErrNoSettings
@@ -114,7 +115,7 @@ func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings,
 }
 
 // ErrNoSettings means that there is neither a seed nor saved settings.
-var ErrNoSettings = errors.New("the appliance is not set up: attach a seed (a file system labelled CIDATA with user-data and meta-data), or set it up here or in a browser")
+var ErrNoSettings = errors.New("the appliance is not set up yet")
 
 // readSeed reads the attached seed, or returns nil if there is none. Unless anyDisk is set, it accepts only the media
 // for which explicit is true.
@@ -247,6 +248,11 @@ func (m *Machine) apply(ctx context.Context, s *Settings) error {
 	}
 	if err := m.writeRoleConfigs(s); err != nil {
 		return err
+	}
+	for _, role := range s.roles() { // an interrupted set-up may have left files that belong to root
+		if err := m.ownIdentityFiles(role); err != nil {
+			return err
+		}
 	}
 	return m.Own(m.data())
 }

@@ -14,15 +14,20 @@ import (
 // bench is a simulated machine: disks are sparse files, and mounting only copies a directory name.
 type bench struct {
 	*Machine
-	ran []string
+	ran       []string
+	addresses map[string][]string
 }
 
 func newBench(t *testing.T) *bench {
 	t.Helper()
 	dir := t.TempDir()
-	b := &bench{}
+	b := &bench{addresses: map[string][]string{}}
 	b.Machine = &Machine{Root: filepath.Join(dir, "root"), Dev: filepath.Join(dir, "dev"), Sys: filepath.Join(dir, "sys"),
-		Own: func(string) error { return nil }, Say: t.Logf}
+		Own: func(string) error { return nil }, Say: t.Logf, Ports: DefaultPorts,
+		Addresses: func(card string) []string { return b.addresses[card] },
+		Output: func(context.Context, string) string {
+			return "time=1 level=INFO\nweir: the cause\n      run this\ntime=2 level=INFO\n"
+		}}
 	b.Run = func(_ context.Context, args ...string) error {
 		b.ran = append(b.ran, strings.Join(args, " "))
 		if args[0] == "mkfs.ext4" {
@@ -46,6 +51,14 @@ func newBench(t *testing.T) *bench {
 		}
 	}
 	return b
+}
+
+// trialSettings returns settings as the screen's menu composes them.
+func trialSettings(format bool) Settings {
+	s := (&Machine{Ports: DefaultPorts}).TrialSettings()
+	s.Hostname = "gw1"
+	s.FormatDataDisk = format
+	return s
 }
 
 func copyFile(from, to string) error {

@@ -1,39 +1,89 @@
 package welcome
 
 import (
+	"bytes"
+	"crypto/rand"
+	"embed"
+	"fmt"
 	"html/template"
+	"net/http"
+	"slices"
 	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
 
-	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/login"
+	"github.com/weirstor/weir/appliance/config"
 )
 
-// view is the data for the page's template.
+//go:embed web
+var files embed.FS
+
+// pages include their style and script, because the server has ended when the browser gets the last one.
+var pages = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(template.FuncMap{
+		"join":       strings.Join,
+		"sentence":   sentence,
+		"usable":     usableDisks,
+		"size":       func(bytes int64) config.Size { return config.Size(bytes) },
+		"loginStyle": func() template.CSS { return template.CSS(login.Stylesheet) },
+	}).ParseFS(files, "web/*"))
+})
+
+// view is the data of the templates.
 type view struct {
-	Token, Reason, Error string
-	Disks                any
-	Done                 []string
-	Answers              firstboot.Answers
+	Nonce, Code string
+	Problem     api.Problem
+	Notice      string // an error from before this visit
+	State       api.SetupState
+	Answers     api.SetupRequest
+	Result      api.SetupResult
+
+	NewAddress, ContinueURL string
 }
 
-var page = template.Must(template.New("page").Funcs(template.FuncMap{"join": strings.Join}).Parse(`<!DOCTYPE html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Weir appliance</title>
-<style>body{font:16px/1.5 system-ui,sans-serif;max-width:44rem;margin:2rem auto;padding:0 1rem;color:#1b2430;background:#fff}
-label{display:block;margin:.8rem 0 .2rem}input[type=text],select,textarea{width:100%;font:inherit;padding:.3rem;box-sizing:border-box}
-textarea{font-family:monospace;height:10rem}button{margin-top:1rem;font:inherit;padding:.4rem 1.2rem}.error{background:#fde8e8;padding:.5rem;overflow-wrap:anywhere}
-@media(prefers-color-scheme:dark){body{color:#e6ebef;background:#10161a}.error{background:#4a1d1d}input,textarea,button{color:inherit;background:#1b2429;border:1px solid #55636c}}
-</style></head><body><main><h1>Weir appliance</h1>
-{{if .Done}}<p>The appliance is set up as {{range $i, $r := .Done}}{{if $i}} and {{end}}{{$r}}{{end}} and starts. Its page comes up at this
-address in a few seconds; the link to make the first user of it stands on the console.</p>
-{{else if not .Token}}<p>Open the link that the console of the appliance shows: it holds the token that lets you in.</p>
-{{else}}<p>{{.Reason}}</p>{{with .Error}}<p class="error" role="alert">{{.}}</p>{{end}}
-<h2>Disks</h2><ul>{{range .Disks}}<li>{{.Name}}: {{if .Reason}}{{.Reason}}{{else}}empty{{end}}</li>{{else}}<li>none</li>{{end}}</ul>
-<form method="post" action="/"><input type="hidden" name="token" value="{{.Token}}">
-<label><input type="checkbox" name="format" value="yes"{{if .Answers.Format}} checked{{end}}> Format the empty disk as data disk</label>
-<label for="hostname">Name of this machine</label><input type="text" id="hostname" name="hostname" value="{{.Answers.Hostname}}">
-<label for="address">Address with length of prefix, such as 10.0.0.5/24; empty: by DHCP</label><input type="text" id="address" name="address" value="{{.Answers.Address}}">
-<label for="gateway">Gateway</label><input type="text" id="gateway" name="gateway" value="{{.Answers.Gateway}}">
-<label for="dns">DNS servers, separated by spaces</label><input type="text" id="dns" name="dns" value="{{join .Answers.DNS " "}}">
-<label for="roles">Roles and their settings</label><textarea id="roles" name="roles" spellcheck="false">{{.Answers.Roles}}</textarea>
-<p>With nbd and iscsi at 0.0.0.0, everybody who reaches this machine may read and write a volume until you give it access rules on its page.</p>
-<button>Set up</button></form>{{end}}</main></body></html>
-`))
+// Invalid reports whether the problem concerns a field.
+func (v view) Invalid(field string) bool { return v.Problem.Field == field }
+
+// ShowsNetwork reports whether the section with the network is unfolded.
+func (v view) ShowsNetwork() bool {
+	configured := slices.ContainsFunc(v.Answers.Cards, func(card api.NetworkCard) bool { return card.Address != "" || card.MTU != 0 })
+	return configured || v.Invalid("cards") || v.Answers.Advertise != ""
+}
+
+// HasHistory reports whether the choices about an earlier set-up are shown.
+func (v view) HasHistory() bool {
+	chosen := v.Answers.ReplaceStandby || v.Answers.ResetSettings
+	return chosen || v.State.Role != "" || v.Invalid("replace_standby") || v.Invalid("reset_settings")
+}
+
+// sentence turns the text of an error into a sentence, without the name of its kind.
+func sentence(text string) string {
+	for _, kind := range []error{api.ErrInvalid, api.ErrUnauthorized, api.ErrUnavailable, api.ErrConflict, api.ErrTooMany} {
+		text = strings.TrimPrefix(text, kind.Error()+": ")
+	}
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
+}
+
+func renderProblem(w http.ResponseWriter, name string, v view, err error) {
+	v.Problem = problemOf(err)
+	render(w, v.Problem.Status, name, v)
+}
+
+func render(w http.ResponseWriter, status int, name string, v view) {
+	v.Nonce = rand.Text()
+	var b bytes.Buffer
+	if err := pages().ExecuteTemplate(&b, name, v); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	const policy = "default-src 'none'; style-src 'nonce-%[1]s'; script-src 'nonce-%[1]s'; img-src data:; " +
+		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
+	w.Header().Set("Content-Security-Policy", fmt.Sprintf(policy, v.Nonce))
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = b.WriteTo(w) // the browser may have disconnected
+}

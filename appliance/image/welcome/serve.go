@@ -4,67 +4,102 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
+	"io"
+	"log"
 	"net"
 	"net/http"
-	"os"
+	"sync"
 	"time"
 
 	"github.com/weirstor/weir/appliance/certs"
+	"github.com/weirstor/weir/appliance/image/firstboot"
+	"github.com/weirstor/weir/appliance/setup"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
 const (
 	headerTimeout = 10 * time.Second
-	requestTime   = 5 * time.Minute // formatting a large disk is slow
+	readTimeout   = 5 * time.Minute
 	closeTime     = 10 * time.Second
+	// deliveryTime lets the kernel deliver the last response before the appliance's address changes.
+	deliveryTime = 500 * time.Millisecond
 )
 
-// Serve serves the setup page at address until the appliance is configured, and returns the roles to start. If ctx ends
-// first, it returns no roles. The port is free on return. Serve creates a certificate for the appliance's addresses in
-// dir, and calls links with the lines to display: the page's URLs and the certificate's fingerprint.
-func Serve(ctx context.Context, sys System, address, dir string, addresses func() []string, links func([]string) error) ([]string, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	mine := addresses()
-	web, err := certs.OpenWeb(durable.Files{}, dir, mine, time.Now())
+// Serve serves the set-up page until the appliance is set up, or until ctx ends. Its roles are then running or starting.
+func Serve(ctx context.Context, m *firstboot.Machine, join setup.JoinFunc) error {
+	dir := m.WebDir()
+	web, err := certs.OpenWeb(durable.Files{}, dir, append(m.OwnAddresses(), "localhost"), time.Now())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
+	p := &port{address: ":" + m.Ports.Admin, tls: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{web.Certificate}}}
+	s := &server{machine: m, port: p, done: make(chan outcome, 1)}
+	s.codes.code = newCode()
+	s.activation = &firstboot.Activation{Machine: m, Join: join, WebDir: dir, ReleasePort: p.release}
+	p.http = &http.Server{Handler: s.handler(), ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
+		ErrorLog: log.New(io.Discard, "", 0)} // browsers abort their first handshakes, because the certificate is self-signed
+	p.http.SetKeepAlivesEnabled(false) // the next request may be meant for a role
+	if err := p.listen(); err != nil {
+		return err
 	}
-	s := New(sys)
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		return nil, errors.Join(err, l.Close())
+	var end outcome
+	if err := m.Invite(firstboot.Invitation{Code: s.codes.code, Fingerprint: web.Fingerprint}); err != nil {
+		s.end(outcome{err: err})
 	}
-	var lines []string
-	for _, a := range mine {
-		lines = append(lines, fmt.Sprintf("set up at https://%s/?token=%s", net.JoinHostPort(a, port), s.Token))
-	}
-	if err := links(append(lines, "certificate SHA-256 "+web.Fingerprint)); err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	h := &http.Server{Handler: s.Handler(), ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTime, WriteTimeout: requestTime}
-	failed := make(chan error, 1)
-	go func() {
-		failed <- h.Serve(tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{web.Certificate}}))
-	}()
-	var roles []string
 	select {
-	case <-ctx.Done(): // the appliance was configured at the console
-	case err := <-failed:
-		return nil, err
-	case roles = <-s.Done():
+	case <-ctx.Done(): // as after a set-up on the screen
+	case end = <-s.done:
 	}
-	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
+	p.shutDown(ctx)
+	if end.err != nil || ctx.Err() != nil {
+		return end.err
+	}
+	time.Sleep(deliveryTime)
+	return errors.Join(s.activation.Finish(ctx), m.Start(ctx, end.rolesToStart))
+}
+
+// port is an HTTP server whose listener can be closed and opened again while its connections stay. It is safe for concurrent use.
+type port struct {
+	address string
+	tls     *tls.Config
+	http    *http.Server
+	serving sync.WaitGroup
+	mu      struct {
+		sync.Mutex
+		listener net.Listener // nil while the port is released
+	}
+}
+
+func (p *port) listen() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.listener != nil {
+		return nil
+	}
+	l, err := tls.Listen("tcp", p.address, p.tls)
+	if err != nil {
+		return err
+	}
+	p.mu.listener = l
+	p.serving.Go(func() { _ = p.http.Serve(l) }) // it retries temporary errors, and ends when l is closed
+	return nil
+}
+
+func (p *port) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.listener != nil {
+		_ = p.mu.listener.Close() // shutDown may have closed it
+		p.mu.listener = nil
+	}
+	p.serving.Wait()
+}
+
+func (p *port) shutDown(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTime)
 	defer cancel()
-	if h.Shutdown(end) != nil {
-		_ = h.Close() // a browser is keeping a connection open, and the role needs the port
+	if p.http.Shutdown(ctx) != nil {
+		_ = p.http.Close() // a browser is keeping a connection open
 	}
-	<-failed
-	return roles, nil
+	p.release()
 }

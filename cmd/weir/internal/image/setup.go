@@ -2,10 +2,8 @@ package image
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -14,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/appliance"
 	"github.com/weirstor/weir/appliance/image/console"
 	"github.com/weirstor/weir/appliance/image/firstboot"
 	"github.com/weirstor/weir/appliance/image/slots"
@@ -41,7 +40,8 @@ func Command() *cobra.Command {
 	}
 	add("setup", "Mount the data disk and install the settings", "Reads a NoCloud seed, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the seed\n"+
 		"allows it), and installs the settings for the services.", cobra.NoArgs, setUp)
-	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address.", cobra.NoArgs, welcomePage)
+	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address. After a boot with a later seed, it instead waits for the\n"+
+		"services, and returns to the previous settings if they do not start.", cobra.NoArgs, welcomePage)
 	add("console", "Run the console menu", "Shows the addresses and the status, and runs the commands that you type.", cobra.NoArgs, serveConsole)
 	add("confirm", "Confirm a new version once its services are up", "Waits until the services are up, and makes the running version permanent. If they are not up within ten\n"+
 		"minutes, it reboots into the previous version.", cobra.NoArgs, confirmVersion)
@@ -57,7 +57,7 @@ func logger(c *cobra.Command) func(format string, args ...any) {
 func thisMachine(c *cobra.Command) *firstboot.Machine {
 	return &firstboot.Machine{Root: "/", Dev: "/dev", Sys: "/sys", Run: service.Run, Own: service.Own, Say: logger(c),
 		Memory: &slots.Boot{Dir: bootDir, Run: service.Run}, Wait: diskWait, Quiet: diskQuiet,
-		Addresses: firstboot.InterfaceAddresses, Output: recentOutput}
+		Ports: firstboot.DefaultPorts, Addresses: firstboot.InterfaceAddresses, Output: recentOutput}
 }
 
 // recentOutput returns the last lines of a service in the journal, without those of systemd.
@@ -115,38 +115,16 @@ func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
 	return err
 }
 
-// setupLinkPath is the file in which the setup page stores its address for the console.
-const setupLinkPath = "/run/weir/welcome"
-
-// welcomePage serves the first set-up until it is done, then starts the roles.
+// welcomePage confirms a later seed, or serves the set-up until it is done.
 func welcomePage(ctx context.Context, c *cobra.Command, _ []string) error {
 	m := thisMachine(c)
-	link := func(lines []string) error {
-		for _, l := range lines {
-			logger(c)("%s", l)
-		}
-		return os.WriteFile(setupLinkPath, []byte(strings.Join(lines, "\n")), 0o600)
+	if m.UnconfiguredReason() == "" {
+		return m.ConfirmSeed(ctx)
 	}
-	roles, err := welcome.Serve(ctx, m, ":8480", "/run/weir/web", addresses, link)
-	if err = errors.Join(err, os.Remove(setupLinkPath)); err != nil || len(roles) == 0 {
+	return welcome.Serve(ctx, m, func(ctx context.Context, dir, token, name string, via []string) error {
+		_, _, err := appliance.Join(ctx, dir, token, name, via)
 		return err
-	}
-	return m.Start(ctx, roles)
-}
-
-// addresses returns this machine's global unicast addresses.
-func addresses() []string {
-	all, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil
-	}
-	var out []string
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-			out = append(out, n.IP.String())
-		}
-	}
-	return out
+	})
 }
 
 // serveConsole runs the console on the current terminal. On a serial port that does not exist, it exits without an error.
@@ -159,28 +137,26 @@ func serveConsole(ctx context.Context, c *cobra.Command, _ []string) error {
 		return err
 	}
 	m := thisMachine(c)
-	return (&console.Console{In: os.Stdin, Out: os.Stdout, Machine: m, Versions: b, Status: statusLines,
+	return (&console.Console{In: os.Stdin, Out: os.Stdout, Machine: m, Versions: b, IsScreen: isScreen(), HideInput: hideInput,
 		Update: func() (io.ReadCloser, error) { return updateFile(m) }, Run: service.Run}).Serve(ctx)
 }
 
-// statusLines returns the machine's status for the console.
-func statusLines() []string {
-	name, err := os.Hostname()
-	if err != nil {
-		name = err.Error()
+// isScreen reports whether the terminal is a virtual console, as opposed to a serial port.
+func isScreen() bool {
+	const getMode = 0x4B3B // KDGETMODE, ioctl_console(2)
+	_, err := unix.IoctlGetInt(int(os.Stdin.Fd()), getMode)
+	return err == nil
+}
+
+// hideInput turns off the terminal's echo, except that of line ends.
+func hideInput() (restore func()) {
+	fd := int(os.Stdin.Fd())
+	before, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	if err != nil { // the terminal is gone, which the next read reports
+		return func() {}
 	}
-	out := []string{fmt.Sprintf("%s, address %s", name, strings.Join(addresses(), " "))}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	for _, u := range roleUnits() {
-		state := "is up"
-		if err := service.Run(ctx, "systemctl", "is-active", u); err != nil {
-			state = "is not up: " + err.Error()
-		}
-		out = append(out, u+" "+state)
-	}
-	if b, err := os.ReadFile(setupLinkPath); err == nil {
-		out = append(out, strings.Split(string(b), "\n")...)
-	}
-	return out
+	hidden := *before
+	hidden.Lflag = hidden.Lflag&^unix.ECHO | unix.ECHONL
+	_ = unix.IoctlSetTermios(fd, unix.TCSETS, &hidden)
+	return func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, before) }
 }

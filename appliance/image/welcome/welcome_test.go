@@ -1,0 +1,67 @@
+package welcome
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+)
+
+func TestGuessingIsLimited(t *testing.T) {
+	c, now := &codeChecker{code: newCode()}, time.Now()
+	expect := func(code, address string, want error) {
+		t.Helper()
+		if err := c.check(code, address, now); !errors.Is(err, want) {
+			t.Fatalf("%q from %s: %v, want %v", code, address, err, want)
+		}
+	}
+	for range guessesMax {
+		expect("guess", "other", errWrongCode)
+	}
+	expect(c.code, "other", errGuessing)
+	expect(strings.ToLower(c.code), "owner", nil)
+	for i := range guessersMax - 1 {
+		expect("guess", fmt.Sprint(i), errWrongCode)
+	}
+	expect("guess", "one more", errGuessing)
+	now = now.Add(guessWindow)
+	expect(c.code, "other", nil)
+}
+
+// The server has no machine, so a request that got past the check would panic.
+func TestEveryRouteNeedsTheCode(t *testing.T) {
+	for _, route := range []string{"GET /", "POST /", "GET /continue", "GET /api/v1/appliance", "POST /api/v1/appliance", "POST /api/v1/appliance/setup"} {
+		for _, code := range []string{"", "WRONG"} {
+			s := &server{pending: &pendingForm{ticket: "TICKET"}}
+			s.codes.code = newCode()
+			method, path, _ := strings.Cut(route, " ")
+			r := httptest.NewRequest(method, path+"?ticket="+code+"&token="+code, strings.NewReader("token="+code))
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			r.Header.Set("Authorization", "Bearer "+code)
+			w := httptest.NewRecorder()
+			s.handler().ServeHTTP(w, r)
+			if w.Code != http.StatusUnauthorized || strings.Contains(w.Body.String(), s.codes.code) {
+				t.Errorf("%s with %q: %d %s", route, code, w.Code, w.Body)
+			}
+		}
+	}
+}
+
+// Any answers can be shown again, as text.
+func FuzzAnswers(f *testing.F) {
+	f.Add("role=gateway&join_token=</textarea><script>&hostname=\"><script>&address-eth0=<script>&mtu-eth0=x&dns-eth0=a,b")
+	f.Fuzz(func(t *testing.T, body string) {
+		form, _ := url.ParseQuery(body)
+		w := httptest.NewRecorder()
+		renderProblem(w, "form.html", view{Answers: parseAnswers(form, []api.NetworkCard{{Name: "eth0"}})}, fmt.Errorf("%w: %s", api.ErrInvalid, body))
+		if w.Code != http.StatusUnprocessableEntity || strings.Count(w.Body.String(), "<script") != 1 {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	})
+}
