@@ -26,7 +26,7 @@ func TestOpenAPIDocument(t *testing.T) {
 	enc := json.NewEncoder(&b)
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(document(calls.All())); err != nil {
+	if err := enc.Encode(document(slices.Concat(calls.All(), setupCalls))); err != nil {
 		t.Fatal(err)
 	}
 	if *update {
@@ -54,6 +54,17 @@ func TestOpenAPIDocument(t *testing.T) {
 }
 
 type object = map[string]any
+
+// setupCalls are served by package appliance/image/welcome, before any daemon runs.
+var setupCalls = []*calls.Spec{
+	{ID: "getSetup", Method: "GET", Path: "/appliance", Status: 200, Out: reflect.TypeFor[api.SetupState](),
+		Summary: "The disks and network cards of an appliance that is not set up"},
+	{ID: "setUp", Method: "POST", Path: "/appliance/setup", Status: 200,
+		Body: reflect.TypeFor[api.SetupRequest](), Out: reflect.TypeFor[api.SetupResult](),
+		Summary: "Set up an appliance, wait for its services, and create an API token for each"},
+	{ID: "setUpFromSeed", Method: "POST", Path: "/appliance", Status: 200, Upload: true, Out: reflect.TypeFor[api.SeedResult](),
+		Summary: "Set up an appliance with the user-data of a seed, in YAML"},
+}
 
 // document describes routes as OpenAPI 3.1.
 func document(routes []*calls.Spec) object {
@@ -95,11 +106,11 @@ const introduction = "Storage-appliance gateway and its provider cluster. A long
 
 // tags group the operations by the segments of their paths.
 var tags = []struct{ name, description, segments string }{
-	{"appliance", "Set-up and maintenance of an appliance", "appliance setup system"},
+	{"appliance", "Set-up and maintenance of an appliance", "appliance system"},
 	{"volumes", "Volumes, and the hosts that attach them", "volumes sessions"},
 	{"groups", "Consistency groups and their replication", "groups seeds"},
 	{"snapshots", "Recovery points, snapshots and clones", "snapshots snapshot-at schedules moments clones pins"},
-	{"disks", "Standby disks", "disks disk-candidates"},
+	{"disks", "Standby disks", "disks"},
 	{"machines", "Protected VMs and servers", "machines protections vms"},
 	{"recovery", "Migration, failover, failback and recovery plans", "migration failback failbacks failovers recovery"},
 	{"cluster", "The provider cluster, and checks of its data", "cluster index scrub verify"},
@@ -126,6 +137,8 @@ func securitySchemes() object {
 	return object{
 		"token": object{"type": "http", "scheme": "bearer",
 			"description": "an API token (weir token create), or the token in DATA/run/token of a daemon on the same machine"},
+		"setup": object{"type": "http", "scheme": "bearer",
+			"description": "the token on the screen of an appliance; these calls exist only until it is set up"},
 		"session": object{"type": "apiKey", "in": "cookie", "name": "weir",
 			"description": "session of a browser, made at /login; the cookie's name continues with the port, and begins with __Host- " +
 				"under TLS; changing calls also carry the page's CSRF token as X-CSRF-Token"},
@@ -154,7 +167,10 @@ func operation(s, requests *schemas, r *calls.Spec) object {
 	if r.State != nil {
 		params = append(params, parameter("If-Match", "header", object{"type": "string"}, "ETag of what is to be changed; 412 when it is not so any more"))
 	}
-	if r.Method == "POST" {
+	if slices.Contains(setupCalls, r) {
+		op["security"] = []object{{"setup": []string{}}}
+		delete(op, "x-weir-role")
+	} else if r.Method == "POST" {
 		params = append(params, parameter("Idempotency-Key", "header", object{"type": "string", "maxLength": 255},
 			"the same key with the same request within an hour gives the same answer; with another request 422"))
 	}

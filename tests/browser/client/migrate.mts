@@ -35,6 +35,14 @@ export async function migrate(baseUrl: string, token: string, place: string): Pr
   return `${access.users[0].name} ${migration.state} ${migration.disks[0].place}`;
 }
 
+// This is only compiled, because it needs an appliance.
+export async function setUp(baseUrl: string, token: string, password: string): Promise<Schemas["System"]> {
+  const connect = (token: string) => createClient<paths>({ baseUrl, headers: { Authorization: `Bearer ${token}` } });
+  const { disks } = await must(connect(token).GET("/appliance"));
+  const { consoles } = await must(connect(token).POST("/appliance/setup", { body: { role: "trial", password, data_disk: disks[1].id } }));
+  return must(connect(consoles[0].api_token).GET("/system"));
+}
+
 // The compiler must reject each of these mistakes.
 export function mistakes(disk: Schemas["Disk"]) {
   const weir = createClient<paths>();
