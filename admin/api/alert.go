@@ -28,6 +28,8 @@ type Alert struct {
 
 	SilencedUntil time.Time `json:"silenced_until,omitzero" doc:"receivers are not notified before this time"`
 	Clearing      bool      `json:"clearing,omitempty" doc:"only in a status: its cause has ended, and it resolves unless that returns within a minute"`
+
+	Failback string `json:"-"` // as in Health
 }
 
 // Silence suppresses alert notifications for a period.

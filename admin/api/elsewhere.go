@@ -18,15 +18,23 @@ type Elsewhere struct {
 
 // Text describes the state in a sentence.
 func (e Elsewhere) Text() string {
+	if e.FailedOver && e.Holder == "" && !e.Unknown {
+		return e.detail()
+	}
+	return "moved: " + e.detail()
+}
+
+// detail is Text for a reader who already sees that the group has moved.
+func (e Elsewhere) detail() string {
 	switch {
 	case e.Holder != "":
-		return "moved: gateway " + e.Holder + " protects its machines"
+		return "gateway " + e.Holder + " protects its machines"
 	case e.Unknown:
-		return "moved: it is not known whether anything protects its machines"
+		return "it is not known whether anything protects its machines"
 	case e.FailedOver:
 		return "failed over: nothing protects its machines"
 	}
-	return "moved: nothing protects its machines"
+	return "nothing protects its machines"
 }
 
 // ProtectorAdvice says how to adapt the command from ProtectCommand for a machine that does not attach Weir volumes.

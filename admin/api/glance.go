@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"slices"
-	"strings"
 )
 
 // Standing is a coarse state of a group, for lists of many groups.
@@ -112,7 +111,7 @@ func (g Group) standing(n groupNotes) (Standing, string) {
 	case g.Elsewhere != nil && g.Recovery.AtRisk():
 		return NeedsPerson, g.Elsewhere.Text()
 	case g.Elsewhere != nil && (g.Moved || g.Gateway != nil):
-		return MovedAway, strings.TrimPrefix(g.Elsewhere.Text(), "moved: ")
+		return MovedAway, g.Elsewhere.detail()
 	case g.Moved, g.Gateway != nil && g.Gateway.State == GatewayMoved:
 		return MovedAway, ""
 	case g.Gateway != nil && g.Gateway.Retired && g.Recovery.AtRisk():

@@ -65,6 +65,8 @@ type MachineStatus struct {
 	Plan      string    `json:"plan,omitempty" doc:"this and the next two fields are known only at a node"`
 	LastDrill string    `json:"last_drill,omitempty" enum:"passed,started,failed,skipped"`
 	Drilled   time.Time `json:"drilled,omitzero"`
+
+	FirstCopy bool `json:"-"` // the reason is that its first copy is not complete
 }
 
 // MachinePlace is the place of one copy of a machine. It has either a gateway or a node, unless it is not known.

@@ -102,6 +102,20 @@ func (p *Problem) Error() string {
 	return s
 }
 
+// Cause returns the detail without the name of its kind, such as "conflict: ".
+func (p *Problem) Cause() string {
+	return strings.TrimPrefix(p.Detail, p.Unwrap().Error()+": ")
+}
+
+// TextWithAdvice returns the text of err, followed by its advice.
+func TextWithAdvice(err error) string {
+	advice := ProblemOf(err).Action
+	if advice == "" || errors.As(err, new(*Problem)) { // the text of a Problem includes its advice
+		return err.Error()
+	}
+	return err.Error() + "; " + advice
+}
+
 // Unwrap returns the sentinel that p stands for, so that errors.Is works on errors received over the API.
 func (p *Problem) Unwrap() error {
 	for _, k := range kinds {

@@ -31,6 +31,8 @@ type RecoveryProblem struct {
 	Rule     string `json:"rule" doc:"the alert rule under which it falls"`
 	Text     string `json:"text"`
 	Action   string `json:"action,omitempty" doc:"what to do about it; a line that starts with two spaces is a command"`
+
+	Cause string `json:"-"` // Text without the machine's name, if Text can be read without it
 }
 
 // The values of RecoveryProblem.Severity.

@@ -174,6 +174,18 @@ type Readiness struct {
 	Checked  time.Time `json:"checked,omitzero"`
 	Problems []string  `json:"problems,omitempty" doc:"what would make a run fail"`
 	Warnings []string  `json:"warnings,omitempty"`
+
+	Cause string `json:"cause,omitempty" doc:"the first problem without its advice"`
+}
+
+// AddProblem adds a problem, unless it is already listed. The cause has no full stop, and the advice is empty or whole sentences.
+func (r *Readiness) AddProblem(cause, advice string) {
+	if len(r.Problems) == 0 {
+		r.Cause = cause
+	}
+	if text := strings.TrimSpace(cause + ". " + advice); !slices.Contains(r.Problems, text) {
+		r.Problems = append(slices.Clip(r.Problems), text)
+	}
 }
 
 // Ready reports whether the plan was checked, and no problem was found.

@@ -29,6 +29,8 @@ type Health struct {
 	Runbook string `json:"runbook,omitempty" doc:"the page of the manual about it, below /manual/; only for the whole system"`
 
 	Progress *Progress `json:"progress,omitempty" doc:"progress of the current startup step, such as a restore"`
+
+	Failback string `json:"-"` // the FailbackScope.Title of the stalled failback that is the reason, or ""
 }
 
 // The states of Health.

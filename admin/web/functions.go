@@ -146,7 +146,7 @@ func detailText(p *api.Problem) string {
 	if p.Detail == "" {
 		return p.Title
 	}
-	detail := strings.TrimPrefix(p.Detail, p.Title+": ")
+	detail := p.Cause()
 	if errors.Is(p, api.ErrNotFound) && bareSubject.MatchString(detail) {
 		return "There is no " + detail + "."
 	}

@@ -114,7 +114,7 @@ func (s *Supervisor) syncProblems(seen *snapshot, p api.Pair, secondary report) 
 			h.Action = api.Step("to see why, run there", "weir pair status")
 		}
 	default:
-		h.Reason, h.Action, _ = strings.Cut(seen.view.Reason, ". ")
+		h.Reason, h.Action = seen.view.Reason, seen.view.Advice
 		if seen.view.Defects > 0 && seen.startError != "" {
 			h.State, fault = api.HealthFailed, " ("+seen.startError+")"
 		}

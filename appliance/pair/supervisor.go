@@ -202,7 +202,7 @@ func (s *Supervisor) run(step vote.Step) {
 		s.mustSave()
 	}
 	if slices.Contains(step.Actions, vote.Exit) { // before publish, which would release the replies that wait for the lease
-		s.exit("The other gateway of the pair has taken over, so this one stops serving hosts. " + s.machine.View().Reason)
+		s.exit("The other gateway of the pair has taken over, so this one stops serving hosts. " + s.machine.View().Text())
 	}
 	now := s.state.Record
 	changed := now.State != before.State || now.Generation != before.Generation
@@ -364,7 +364,7 @@ func (s *Supervisor) reportChange(before vote.Record) {
 	case vote.Stale:
 		s.opt.Event("info", "pair.yielded", "this gateway leaves the hosts to "+other)
 	case vote.Diverged, vote.Retired:
-		s.opt.Event("error", "pair.left", s.machine.View().Reason)
+		s.opt.Event("error", "pair.left", s.machine.View().Text())
 	case vote.Single:
 		s.opt.Event("info", "pair.removed", "the pair was removed, and this is a single gateway")
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -206,16 +205,12 @@ func nextRound(machine string, began time.Time, every time.Duration) time.Time {
 	return began.Add(every - min(time.Duration(late), every/4))
 }
 
-// failureText returns the text of err with its advice, which the text of an error from the same process lacks.
+// failureText returns the text of err with its advice, or "" for nil.
 func failureText(err error) string {
 	if err == nil {
 		return ""
 	}
-	text := err.Error()
-	if advice := api.ProblemOf(err).Action; !strings.Contains(text, advice) {
-		text += "; " + advice
-	}
-	return text
+	return api.TextWithAdvice(err)
 }
 
 // setFailure records the outcome of a step for the next report, and logs it if it has changed.

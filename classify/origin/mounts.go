@@ -17,6 +17,8 @@ type location struct {
 	uuid  string
 	links []string // its paths below /dev/disk
 	mount string   // mount point; if it is unknown (""), paths start with label
+
+	mirrored bool // as in layout.Found
 }
 
 // outside converts a path within the file system to a path of the volume, by prefixing the mount point or the label.
@@ -57,7 +59,7 @@ func describeSystems(found *layout.Layout) []location {
 	for i, s := range found.Systems {
 		uuid, name := identity(s.FileSystem)
 		links := append(s.DeviceLinks(), "by-uuid/"+strings.ToLower(uuid), "by-label/"+name)
-		locations[i] = location{label: s.Label, disk: s.Disk, uuid: uuid, links: links}
+		locations[i] = location{label: s.Label, disk: s.Disk, uuid: uuid, links: links, mirrored: s.Mirrored}
 	}
 	return locations
 }
@@ -84,7 +86,7 @@ func named(locations []location, device, top string, root location) int {
 
 // mirrors reports whether s and other are one file system on two members of an MD array.
 func (s *location) mirrors(other location) bool {
-	return s.uuid == other.uuid && strings.Contains(s.label, "md member") && strings.Contains(other.label, "md member")
+	return s.uuid == other.uuid && s.mirrored && other.mirrored
 }
 
 // matcher returns the test for an fstab device field. A name like /dev/sda2 matches only if it is on the same disk as top, and top's

@@ -1245,6 +1245,7 @@ type HostAlert struct {
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Value         float64                `protobuf:"fixed64,4,opt,name=value,proto3" json:"value,omitempty"`
 	Limit         float64                `protobuf:"fixed64,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	Failback      string                 `protobuf:"bytes,6,opt,name=failback,proto3" json:"failback,omitempty"` // the stalled failback that it reports: "plan NAME" or "machine NAME"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1312,6 +1313,13 @@ func (x *HostAlert) GetLimit() float64 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *HostAlert) GetFailback() string {
+	if x != nil {
+		return x.Failback
+	}
+	return ""
 }
 
 // HostSpace is a file system to which a daemon writes.
@@ -1633,13 +1641,14 @@ const file_inventory_proto_rawDesc = "" +
 	"\x06alerts\x18\x01 \x03(\v2\x12.weir.v1.HostAlertR\x06alerts\x12(\n" +
 	"\x05space\x18\x02 \x03(\v2\x12.weir.v1.HostSpaceR\x05space\x12\x1c\n" +
 	"\tmailboxes\x18\x03 \x03(\tR\tmailboxes\x12%\n" +
-	"\x04sent\x18\x04 \x03(\v2\x11.weir.v1.SentMailR\x04sent\"y\n" +
+	"\x04sent\x18\x04 \x03(\v2\x11.weir.v1.SentMailR\x04sent\"\x95\x01\n" +
 	"\tHostAlert\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x14\n" +
 	"\x05value\x18\x04 \x01(\x01R\x05value\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\x01R\x05limit\"\x9b\x01\n" +
+	"\x05limit\x18\x05 \x01(\x01R\x05limit\x12\x1a\n" +
+	"\bfailback\x18\x06 \x01(\tR\bfailback\"\x9b\x01\n" +
 	"\tHostSpace\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04uses\x18\x02 \x01(\tR\x04uses\x12\x12\n" +

@@ -2762,6 +2762,7 @@ type DiskStatus struct {
 	LastChangeMs uint64                 `protobuf:"varint,9,opt,name=last_change_ms,json=lastChangeMs,proto3" json:"last_change_ms,omitempty"` // duration of the update to the latest point, including checks; 0: no update yet
 	Doubted      bool                   `protobuf:"varint,10,opt,name=doubted,proto3" json:"doubted,omitempty"`                                // the disk may no longer hold its point: its file was removed or replaced, or another program wrote to it
 	Opened       bool                   `protobuf:"varint,11,opt,name=opened,proto3" json:"opened,omitempty"`                                  // the node has opened the disk
+	PlaceRefused bool                   `protobuf:"varint,12,opt,name=place_refused,json=placeRefused,proto3" json:"place_refused,omitempty"`  // the error is that the node does not allow a disk at this place
 	ComparedTime int64                  `protobuf:"varint,50,opt,name=compared_time,json=comparedTime,proto3" json:"compared_time,omitempty"`  // time of the last successful full comparison, Unix nanoseconds; 0: none since the node started
 	// Blocks that the gateway lost before sending them, at the disk's point or a later one. Only the first 1024 ranges are listed.
 	Lost          []*Extent `protobuf:"bytes,51,rep,name=lost,proto3" json:"lost,omitempty"`
@@ -2872,6 +2873,13 @@ func (x *DiskStatus) GetDoubted() bool {
 func (x *DiskStatus) GetOpened() bool {
 	if x != nil {
 		return x.Opened
+	}
+	return false
+}
+
+func (x *DiskStatus) GetPlaceRefused() bool {
+	if x != nil {
+		return x.PlaceRefused
 	}
 	return false
 }
@@ -5400,7 +5408,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x12\n" +
 	"\x04kind\x18\x06 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05place\x18\a \x01(\tR\x05place\x12\x16\n" +
-	"\x06policy\x18\b \x01(\tR\x06policy\"\xbf\x03\n" +
+	"\x06policy\x18\b \x01(\tR\x06policy\"\xe4\x03\n" +
 	"\n" +
 	"DiskStatus\x12!\n" +
 	"\x04disk\x18\x01 \x01(\v2\r.weir.v1.DiskR\x04disk\x12\x14\n" +
@@ -5415,6 +5423,7 @@ const file_provider_proto_rawDesc = "" +
 	"\adoubted\x18\n" +
 	" \x01(\bR\adoubted\x12\x16\n" +
 	"\x06opened\x18\v \x01(\bR\x06opened\x12#\n" +
+	"\rplace_refused\x18\f \x01(\bR\fplaceRefused\x12#\n" +
 	"\rcompared_time\x182 \x01(\x03R\fcomparedTime\x12#\n" +
 	"\x04lost\x183 \x03(\v2\x0f.weir.v1.ExtentR\x04lost\"3\n" +
 	"\x0eAddDiskRequest\x12!\n" +

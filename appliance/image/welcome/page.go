@@ -26,6 +26,7 @@ var pages = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"join":       strings.Join,
 		"sentence":   sentence,
+		"cause":      func(p api.Problem) string { return p.Cause() },
 		"usable":     usableDisks,
 		"size":       func(bytes int64) config.Size { return config.Size(bytes) },
 		"loginStyle": func() template.CSS { return template.CSS(login.Stylesheet) },
@@ -59,11 +60,8 @@ func (v view) HasHistory() bool {
 	return chosen || v.State.Role != "" || v.Invalid("replace_standby") || v.Invalid("reset_settings")
 }
 
-// sentence turns the text of an error into a sentence, without the name of its kind.
+// sentence turns the text of an error into a sentence.
 func sentence(text string) string {
-	for _, kind := range []error{api.ErrInvalid, api.ErrUnauthorized, api.ErrUnavailable, api.ErrConflict, api.ErrTooMany} {
-		text = strings.TrimPrefix(text, kind.Error()+": ")
-	}
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(text[size:], ".") + "."
 }

@@ -127,11 +127,9 @@ func (j *judgement) checkReplication() bool {
 	return false
 }
 
-const firstCopyText = "its first copy is not complete"
-
 func (j *judgement) addFirstCopy() {
 	j.out.Recovery.Loss = api.Loss{}
-	j.add(finding{effect: busy, text: firstCopyText, next: j.detailsCommand()})
+	j.add(finding{effect: busy, firstCopy: true, text: "its first copy is not complete", next: j.detailsCommand()})
 }
 
 // checkPoints checks that the newest recovery point is readable and recent, and that more can follow.
@@ -243,10 +241,10 @@ func (j *judgement) checkRounds() {
 	if p.State == api.ProtectionFailing {
 		j.report(atRisk, api.RuleMachine, "machine "+p.Machine+" gets no new recovery points: "+p.Reason, details)
 	} else if p.Failing() { // a server may only be rebooting, so this is no risk until the machine is behind
-		j.report(doubtful, api.RuleMachine, "machine "+p.Machine+": "+p.Reason, details)
+		j.reportAbout(p.Machine, doubtful, p.Reason, details)
 	}
 	for _, text := range p.Warnings {
-		j.report(effect{severity: api.SeverityWarning}, api.RuleMachine, "machine "+p.Machine+": "+text, details)
+		j.reportAbout(p.Machine, effect{severity: api.SeverityWarning}, text, details)
 	}
 }
 

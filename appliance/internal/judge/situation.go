@@ -178,7 +178,7 @@ func (w *wording) failingBack(r api.FailbackRun) {
 // routine states the situation of a site without an incident.
 func (v SiteVerdict) routine(list api.MachineList) api.Situation {
 	st := v.status
-	isCopying := func(m Member) bool { return m.Reason == firstCopyText }
+	isCopying := func(m Member) bool { return m.FirstCopy }
 	copying, moved := v.filter(isCopying), v.filter(func(m Member) bool { return m.Away })
 	unknown := v.filter(func(m Member) bool { return m.State == api.MachineUnknown })
 	atRisk := v.filter(func(m Member) bool {

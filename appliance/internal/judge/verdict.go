@@ -62,7 +62,9 @@ type finding struct {
 	effect
 	rule, text, action string
 	next, nextAt       string // by default, the first command of the action, at the group's gateway
+	cause              string // as in api.RecoveryProblem
 	stopsPlan          bool
+	firstCopy          bool
 }
 
 // judgement builds a Verdict.
@@ -118,13 +120,14 @@ func newJudgement(f Facts) *judgement {
 func (j *judgement) add(f finding) {
 	out, r := &j.out, &j.out.Recovery
 	if f.severity != "" {
-		r.Problems = append(r.Problems, api.RecoveryProblem{Severity: f.severity, Rule: f.rule, Text: f.text, Action: f.action})
+		r.Problems = append(r.Problems, api.RecoveryProblem{Severity: f.severity, Rule: f.rule, Text: f.text, Cause: f.cause, Action: f.action})
 	}
 	if r.State == "" && f.recovery != "" {
 		r.State, r.Rule, r.Reason, r.Action = f.recovery, f.rule, f.text, f.action
 	}
 	if out.State == "" && f.state != "" {
 		out.State, out.Reason = f.state, f.text
+		out.FirstCopy = f.firstCopy
 		j.setNext(cmp.Or(f.next, firstCommand(f.action)), cmp.Or(f.nextAt, "gateway "+j.Cluster.GetGatewayName()))
 	}
 	if f.stopsPlan {
@@ -134,6 +137,10 @@ func (j *judgement) add(f finding) {
 
 func (j *judgement) report(e effect, rule, text, action string) {
 	j.add(finding{effect: e, rule: rule, text: text, action: action})
+}
+
+func (j *judgement) reportAbout(machine string, e effect, cause, action string) {
+	j.add(finding{effect: e, rule: api.RuleMachine, text: "machine " + machine + ": " + cause, cause: cause, action: action})
 }
 
 func (j *judgement) setNext(command, at string) {
@@ -148,6 +155,7 @@ func (j *judgement) adviseReturn() {
 	case out.State == api.MachineTwoCopies:
 	case op.Next != "":
 		out.Reason, out.Next, out.NextAt = op.Text, op.Next, op.NextAt
+		out.FirstCopy = false
 	case out.State == api.MachineMoved:
 		out.Reason = out.Recovery.Reason
 		j.setNext(firstCommand(out.Recovery.Action), out.Live.Where())

@@ -304,7 +304,8 @@ func (a *Alerter) list() (out api.Alerts) {
 		}
 		out.Items = append(out.Items, api.Alert{Rule: x.Rule.Name, Level: x.Rule.Level, Subject: x.Subject, State: state, Since: x.Since,
 			Fired: x.Fired, Ended: x.Ended, Value: x.Value, Limit: x.Rule.Limit, Unit: x.Rule.Unit, Text: x.CurrentText(), Action: x.Action,
-			Runbook: x.Rule.Runbook, Alias: x.Rule.Alias, Group: a.mu.groupOf(x.Rule.Name, x.Subject), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
+			Failback: x.Failback,
+			Runbook:  x.Rule.Runbook, Alias: x.Rule.Alias, Group: a.mu.groupOf(x.Rule.Name, x.Subject), SilencedUntil: a.mu.engine.SilencedUntil(now, &x)})
 	}
 	for _, x := range a.mu.engine.Silences(now) {
 		out.Silences = append(out.Silences, describeSilence(x))

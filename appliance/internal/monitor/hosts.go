@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/admin/rules"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
 	"github.com/weirstor/weir/raftstore/rights"
@@ -57,7 +58,8 @@ func hostAlerts(all []alerts.Alert, role api.Role) (out []*rpc.HostAlert) {
 	for _, a := range all {
 		if a.Active() && a.Told && !a.Held && isLocal(&a, role) {
 			count[a.Rule.Name]++
-			out = append(out, &rpc.HostAlert{Rule: a.Rule.Name, Subject: plainLine(a.Subject, hostNameMax), Text: plainLine(a.Text, hostTextMax), Value: a.Value, Limit: a.Rule.Limit})
+			out = append(out, &rpc.HostAlert{Rule: a.Rule.Name, Subject: plainLine(a.Subject, hostNameMax), Text: plainLine(a.Text, hostTextMax),
+				Value: a.Value, Limit: a.Rule.Limit, Failback: plainLine(a.Failback, hostNameMax)})
 		}
 	}
 	slices.SortFunc(out, func(a, b *rpc.HostAlert) int {
@@ -143,8 +145,9 @@ func relayedAlerts(hosts []*rpc.HostRecord) (out []alerts.Relayed) {
 				continue
 			}
 			out = append(out, alerts.Relayed{Host: h.GetName(), Limit: a.GetLimit(), Observation: alerts.Observation{Rule: a.GetRule(), Value: a.GetValue(),
-				Subject: relayedSubject(h.GetName(), a.GetRule(), plainLine(a.GetSubject(), hostNameMax)),
-				Text:    where + " reports: " + plainLine(a.GetText(), hostTextMax), Action: api.Step("to see what to do, run on "+where, "weir alert list")}})
+				Subject:  relayedSubject(h.GetName(), a.GetRule(), plainLine(a.GetSubject(), hostNameMax)),
+				Failback: plainLine(cmp.Or(a.GetFailback(), legacytext.StalledFailback(a.GetText())), hostNameMax),
+				Text:     where + " reports: " + plainLine(a.GetText(), hostTextMax), Action: api.Step("to see what to do, run on "+where, "weir alert list")}})
 		}
 	}
 	return out

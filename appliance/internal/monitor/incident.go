@@ -54,7 +54,7 @@ func (l *incidentLog) mails(now time.Time, st *api.Status, site judge.SiteVerdic
 }
 
 func brief(a *alerts.Alert) api.Alert {
-	return api.Alert{Rule: a.Rule.Name, Subject: a.Subject, Text: a.Text}
+	return api.Alert{Rule: a.Rule.Name, Subject: a.Subject, Failback: a.Failback}
 }
 
 func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteVerdict, all []alerts.Alert) (out []alerts.Message) {
@@ -77,6 +77,10 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 			members = slices.DeleteFunc(slices.Clone(site.Members), func(m judge.Member) bool { return m.Stage != stage })
 		}
 		s, state := site.Describe(stage, members), string(stage)+" "+p.machines
+		overall := site.Situation.Text
+		if overall == s.Text {
+			overall = ""
+		}
 		switch was := l.announced[ids[0]].Stage; {
 		case stage == "" && (was == api.SiteFailingBack || was == api.SiteFailbackStalled || was == api.SiteHostBack):
 			s.Text = "The failback has finished. " + s.Text
@@ -87,7 +91,7 @@ func (l *incidentLog) stageMails(now time.Time, st *api.Status, site judge.SiteV
 		case stage == api.SiteHostBack && (was == "" || was == api.SiteHostLost):
 			s.Text = "The failover has finished. " + s.Text
 		}
-		out = append(out, alerts.Letter(st.Node, now, "site", state, s.Text, situationMail(s, site.Situation.Text, st)))
+		out = append(out, alerts.Letter(st.Node, now, "site", state, s.Text, situationMail(s, overall, st)))
 		for _, id := range ids {
 			l.announced[id] = alerts.Announced{Stage: stage, At: now}
 		}
@@ -134,11 +138,11 @@ func isDue(stage api.SiteStage, age time.Duration, members []judge.Member, all [
 	return age >= stageSettles
 }
 
-// situationMail returns the text of the mail about s. overall is the sentence about the whole site.
+// situationMail returns the text of the mail about s. overall is the sentence about the whole site, or "" to omit it.
 func situationMail(s api.Situation, overall string, st *api.Status) string {
 	page := strings.TrimSuffix(st.Addresses.Page, "/")
 	parts := []string{s.Text, "Machines: " + api.ShortList(s.Machines, namesInMail), s.Advice}
-	if !strings.HasSuffix(s.Text, overall) {
+	if overall != "" {
 		parts = append(parts, "The site as a whole: "+overall)
 	}
 	if link := s.URL(page); link != "" {

@@ -24,6 +24,8 @@ type Imported struct {
 	VariablesFile string
 	// Dropped describes each part of the source that the definition omits or replaces.
 	Dropped []string
+
+	parts []droppedPart // one for each entry of Dropped
 }
 
 // DiskSource identifies a disk in the file from which a definition was read.

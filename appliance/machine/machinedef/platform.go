@@ -2,8 +2,6 @@ package machinedef
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 )
@@ -49,5 +47,11 @@ func UseHostFirmware(d *Definition) string {
 // KeepTPM adds the TPM to the definition, for a caller that copies its state.
 func (im *Imported) KeepTPM(tpm api.MachineTPM) {
 	im.Definition.TPM = tpm
-	im.Dropped = slices.DeleteFunc(im.Dropped, func(text string) bool { return strings.HasSuffix(text, droppedTPM) })
+	parts := im.parts
+	im.parts, im.Dropped = nil, nil
+	for _, part := range parts {
+		if !part.tpm {
+			im.addDropped(part)
+		}
+	}
 }

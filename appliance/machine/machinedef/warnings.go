@@ -13,27 +13,39 @@ const (
 	warningBytesMax = 320
 )
 
-// drop records a part of the source that the definition omits or replaces.
-func (b *builder) drop(line int, format string, args ...any) {
-	switch {
-	case len(b.Dropped) < droppedMax:
-		b.Dropped = append(b.Dropped, fmt.Sprintf("line %d: %s", line, fmt.Sprintf(format, args...)))
-	case len(b.Dropped) == droppedMax:
-		b.Dropped = append(b.Dropped, fmt.Sprintf("line %d: further parts, which are not listed", line))
-	}
+// droppedPart is a part of the source that the definition omits or replaces.
+type droppedPart struct {
+	line int
+	text string
+	tpm  bool
 }
 
-const droppedTPM = "the TPM; a disk that is encrypted with it, for example by BitLocker, will ask for its recovery key"
+func (im *Imported) addDropped(part droppedPart) {
+	if len(im.parts) > droppedMax {
+		return
+	}
+	if len(im.parts) == droppedMax {
+		part = droppedPart{line: part.line, text: "further parts, which are not listed"}
+	}
+	im.parts = append(im.parts, part)
+	im.Dropped = append(im.Dropped, fmt.Sprintf("line %d: %s", part.line, part.text))
+}
 
-func (b *builder) dropTPM(line int) { b.drop(line, droppedTPM) }
+func (b *builder) drop(line int, format string, args ...any) {
+	b.addDropped(droppedPart{line: line, text: fmt.Sprintf(format, args...)})
+}
+
+func (b *builder) dropTPM(line int) {
+	const text = "the TPM; a disk that is encrypted with it, for example by BitLocker, will ask for its recovery key"
+	b.addDropped(droppedPart{line: line, text: text, tpm: true})
+}
 
 // Warnings returns what was dropped as the warnings of a definition. They have no line numbers, because these change while the
 // hardware stays the same.
 func (im Imported) Warnings() []string {
 	var texts []string
-	for _, dropped := range im.Dropped {
-		_, text, _ := strings.Cut(dropped, ": ")
-		texts = append(texts, "The copy lacks "+text+".")
+	for _, part := range im.parts {
+		texts = append(texts, "The copy lacks "+part.text+".")
 	}
 	return LimitWarnings(texts)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -244,16 +243,8 @@ func (a *Agent) finish(at *attempt, result Result, err error) {
 	case errors.Is(err, ErrUnauthorized):
 		at.update.Unauthorized = true
 	default:
-		at.update.Error = ErrorText(err)
+		at.update.Error = api.TextWithAdvice(err)
 	}
 	at.delay = retryDelays.Next(at.delay)
 	at.retryAt = time.Now().Add(at.delay)
-}
-
-// ErrorText returns an error with its advice.
-func ErrorText(err error) string {
-	if advice := api.ProblemOf(err).Action; !strings.Contains(err.Error(), advice) {
-		return err.Error() + "; " + advice
-	}
-	return err.Error()
 }

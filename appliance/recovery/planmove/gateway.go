@@ -83,7 +83,7 @@ func (c *Cutover) end(err error) {
 	u := Update{Stage: Ended, LeftStopped: errors.Is(err, ErrLeftStopped)}
 	if err != nil {
 		p := api.ProblemOf(err)
-		u.Error = strings.TrimSuffix(strings.TrimPrefix(p.Detail, p.Title+": ")+"; "+p.Action, "; ")
+		u.Error = strings.TrimSuffix(p.Cause()+"; "+p.Action, "; ")
 	}
 	c.report(u)
 }

@@ -96,9 +96,11 @@ func (c *readinessCheck) checkPlatform(ctx context.Context, h *host, offer hyper
 		return false
 	}
 	if ownCode := d.UEFICode.Volume != "" && usable("firmware", platform.Host.CodeDir); !ownCode && d.Firmware != "" && !slices.Contains(offer.Firmware, d.Firmware) {
-		c.problem("%s needs the firmware %s, which hypervisor %s does not have. Install OVMF there.", group, d.Firmware, h.name)
+		c.AddProblem(fmt.Sprintf("%s needs the firmware %s, which hypervisor %s does not have", group, d.Firmware, h.name),
+			"Install OVMF there.")
 	}
 	if d.TPM.Model != "" && usable("TPM", platform.Host.TPMDir) && !offer.TPM {
-		c.problem("%s would start without its TPM, which hypervisor %s cannot emulate. Install swtpm and swtpm-tools there.", group, h.name)
+		c.AddProblem(fmt.Sprintf("%s would start without its TPM, which hypervisor %s cannot emulate", group, h.name),
+			"Install swtpm and swtpm-tools there.")
 	}
 }

@@ -32,7 +32,7 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 	for _, name := range hypervisors {
 		h, offer, err := c.connect(ctx, name)
 		if err != nil {
-			c.problem("No machine can start on hypervisor %s: %v.", name, err)
+			c.AddProblem(fmt.Sprintf("No machine can start on hypervisor %s: %v", name, err), "")
 			continue
 		}
 		if !offer.KVM {
@@ -50,8 +50,8 @@ func (e *Engine) Check(ctx context.Context, plan api.RecoveryPlan, definitions m
 			}
 		}
 		if memory > offer.AvailableMemory {
-			c.problem("The machines on hypervisor %s need %s of memory, and %s are available. Free some, or set a smaller memory in the plan.",
-				name, size(memory), size(offer.AvailableMemory))
+			c.AddProblem(fmt.Sprintf("The machines on hypervisor %s need %s of memory, and %s are available", name, size(memory), size(offer.AvailableMemory)),
+				"Free some, or set a smaller memory in the plan.")
 		}
 	}
 	c.Warnings = append(c.Warnings, definitionWarnings(groups, definitions)...)
@@ -122,10 +122,6 @@ func (e *Engine) newCheck(plan api.RecoveryPlan) *readinessCheck {
 	return &readinessCheck{hosts: newHostSet(e.Hypervisors), networks: recoveryplan.NetworkMap{Bridges: plan.Networks, Same: plan.SameNetworks}, seen: map[[2]string]bool{}}
 }
 
-func (c *readinessCheck) problem(format string, args ...any) {
-	c.Problems = appendNew(c.Problems, fmt.Sprintf(format, args...))
-}
-
 func (c *readinessCheck) connect(ctx context.Context, name string) (*host, hypervisor.Host, error) {
 	h, err := c.hosts.get(name)
 	if err != nil {
@@ -142,10 +138,10 @@ func (c *readinessCheck) checkMachine(ctx context.Context, h *host, offer hyperv
 			"because hypervisor %s has a libvirt older than 8.5. Upgrade libvirt there.", group, h.name))
 	}
 	if existing, err := h.Conflict(ctx, domain, d.UUID); err != nil {
-		c.problem("Hypervisor %s cannot list its domains: %v.", h.name, err)
+		c.AddProblem(fmt.Sprintf("Hypervisor %s cannot list its domains: %v", h.name, err), "")
 	} else if existing != "" {
-		c.problem("%s cannot be defined on hypervisor %s, because domain %s has the same name or UUID. If that domain is obsolete, run: virsh -c %s undefine --keep-nvram %s",
-			group, h.name, existing, shell.Word(h.uri), shell.Word(existing))
+		c.AddProblem(fmt.Sprintf("%s cannot be defined on hypervisor %s, because domain %s has the same name or UUID", group, h.name, existing),
+			fmt.Sprintf("If that domain is obsolete, run: virsh -c %s undefine --keep-nvram %s", shell.Word(h.uri), shell.Word(existing)))
 	}
 }
 
@@ -153,7 +149,8 @@ func (c *readinessCheck) checkNetworks(ctx context.Context, h *host, group strin
 	for _, nic := range nics {
 		network, bridge := recoveryplan.NetworkOf(nic), c.networks.Bridge(nic)
 		if bridge == "" {
-			c.problem("%s is connected to network %s. Map that network to a bridge under networks in the plan.", group, network)
+			c.AddProblem(fmt.Sprintf("%s is connected to network %s", group, network),
+				"Map that network to a bridge under networks in the plan.")
 			continue
 		}
 		if nic.PortGroup != "" && c.networks.Bridges[network] == "" {
@@ -168,11 +165,13 @@ func (c *readinessCheck) checkNetworks(ctx context.Context, h *host, group strin
 		switch exists, isBridge := h.Interface(ctx, bridge); {
 		case active:
 		case isNetwork:
-			c.problem("Network %s of hypervisor %s is not active. Run: virsh -c %s net-start %s", bridge, h.name, shell.Word(h.uri), shell.Word(bridge))
+			c.AddProblem(fmt.Sprintf("Network %s of hypervisor %s is not active", bridge, h.name),
+				fmt.Sprintf("Run: virsh -c %s net-start %s", shell.Word(h.uri), shell.Word(bridge)))
 		case !exists:
-			c.problem("Hypervisor %s has no bridge %s. Create it, or map network %s of %s to another bridge in the plan.", h.name, bridge, network, group)
+			c.AddProblem(fmt.Sprintf("Hypervisor %s has no bridge %s", h.name, bridge),
+				fmt.Sprintf("Create it, or map network %s of %s to another bridge in the plan.", network, group))
 		case !isBridge:
-			c.problem("Interface %s of hypervisor %s is not a Linux bridge, so no machine can be connected to it.", bridge, h.name)
+			c.AddProblem(fmt.Sprintf("Interface %s of hypervisor %s is not a Linux bridge, so no machine can be connected to it", bridge, h.name), "")
 		}
 	}
 }

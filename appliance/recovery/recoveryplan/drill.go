@@ -30,7 +30,7 @@ func (v *validator) timetable(keys drillKeys) *api.Timetable {
 	if _, err := timetable.Parse(t); err != nil {
 		p := api.ProblemOf(err)
 		key := map[string]string{"every_seconds": "every", "days": "on"}[p.Field]
-		v.fail(n, cmp.Or(key, p.Field), "drill: %s", strings.TrimPrefix(err.Error(), api.ErrInvalid.Error()+": "))
+		v.fail(n, cmp.Or(key, p.Field), "drill: %s", p.Cause())
 	}
 	return &t
 }

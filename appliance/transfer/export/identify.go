@@ -19,7 +19,7 @@ func (d *Disk) Identify() (id, summary string, err error) {
 	id = layout.ContentID(start)
 	summary, _, _ = strings.Cut(id, ":")
 	if found, err := layout.Survey(paddedView{d.file}, d.Size); err == nil { // A disk with bad sectors still has its ID.
-		summary = cmp.Or(strings.ReplaceAll(found.Name(), " (not read)", ""), summary)
+		summary = cmp.Or(found.PlainName(), summary)
 	}
 	return id, summary, nil
 }

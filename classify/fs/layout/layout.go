@@ -40,6 +40,7 @@ type Found struct {
 	fs.FileSystem
 	Label    string    // location, such as "partition 2" or "partition 3: lvm vg0/root"; "" for the whole volume
 	Disk     int       // index of the first disk that it lies on, for FindOnDisks
+	Mirrored bool      // it lies on a member of an MD array
 	Replayed fs.Replay // result of the journal replay
 	View     fs.View   // content as a mount would see it, addressed by file system offsets
 	on       *layer
@@ -92,6 +93,12 @@ func (l *Layout) find(r fs.View, size int64) (*Layout, error) {
 
 // Name summarizes the layout for the user, such as "ext4" or "gpt: ext4, xfs". It returns "" if nothing was found.
 func (l *Layout) Name() string { return strings.Join(l.names, ", ") }
+
+// unreadMark follows the name of content that Weir cannot read.
+const unreadMark = " (not read)"
+
+// PlainName is Name without the marks of unread content.
+func (l *Layout) PlainName() string { return strings.ReplaceAll(l.Name(), unreadMark, "") }
 
 // probe searches one device for a file system, an array member, a physical volume or a partition table, in that order.
 func (l *Layout) probe(on *layer, label string, depth int) error {

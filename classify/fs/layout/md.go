@@ -31,8 +31,11 @@ func (l *Layout) array(on *layer, label string, depth int) (bool, error) {
 			continue
 		}
 		l.report(on, at, 4096, fs.GroupDesc)
-		before := len(l.names)
+		before, first := len(l.names), len(l.Systems)
 		err := l.probe(on.within([]segment{{0, n, off}}), join(label, fmt.Sprintf("md member %d", binary.LittleEndian.Uint32(sb[160:]))), depth+1)
+		for i := first; i < len(l.Systems); i++ {
+			l.Systems[i].Mirrored = true
+		}
 		l.prefix("md", before)
 		return true, err
 	}

@@ -74,6 +74,6 @@ func (l *Layout) identify(on *layer, label string) error {
 
 func (l *Layout) addUnreadable(u Unreadable) {
 	if l.listUnread && len(l.Unread) < maxLayers {
-		l.Unread, l.names = append(l.Unread, u), append(l.names, u.Kind+" (not read)")
+		l.Unread, l.names = append(l.Unread, u), append(l.names, u.Kind+unreadMark)
 	}
 }

@@ -169,6 +169,7 @@ func diskStatus(d meta.Disk, own map[ident.UUID]replica.DiskStatus) *rpc.DiskSta
 		}
 		if st.Err != nil {
 			m.Error = st.Err.Error()
+			m.PlaceRefused = errors.Is(st.Err, disk.ErrPlace)
 		}
 	}
 	return m

@@ -17,6 +17,12 @@ type Observation struct {
 	Value   float64
 	Text    string // what is wrong, with figures
 	Action  string // what to do about it
+
+	Failback string // as in api.Health
+}
+
+func newObservation(rule, subject string, value float64, text, action string) Observation {
+	return Observation{Rule: rule, Subject: subject, Value: value, Text: text, Action: action}
 }
 
 // Alert is a current or past problem of one subject.
@@ -32,6 +38,8 @@ type Alert struct {
 	Told    bool   // receivers were notified that it fires
 	Held    bool   // it has not been mailed, although Told is set; see ForMail
 	Host    string // the daemon from which it is relayed, or ""
+
+	Failback string // as in api.Health
 
 	observed  time.Time // when its value was last seen above Clear
 	explained time.Time // when an incident last explained it
@@ -147,6 +155,7 @@ func (e *Engine) observe(now time.Time, r Rule, k key, o Observation) *Change {
 		return e.observeHealthy(now, k, a)
 	}
 	a.Rule, a.Value, a.Text, a.Action, a.fine = r, o.Value, o.Text, o.Action, time.Time{}
+	a.Failback = o.Failback
 	a.observed, a.Host = now, ""
 	if a.Fired.IsZero() && now.Sub(a.Since) >= r.For {
 		a.Fired = now

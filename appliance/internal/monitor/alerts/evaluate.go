@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -31,7 +30,7 @@ type Facts struct {
 // Evaluate returns the observations of all rules for f.
 func Evaluate(f *Facts) (out []Observation) {
 	see := func(rule, subject string, value float64, action, format string, args ...any) {
-		out = append(out, Observation{rule, subject, value, fmt.Sprintf(format, args...), action})
+		out = append(out, newObservation(rule, subject, value, fmt.Sprintf(format, args...), action))
 	}
 	for _, g := range f.Status.Groups {
 		observeGroup(f, g, see)
@@ -130,9 +129,9 @@ func observeRecovery(g api.Group) (out []Observation) {
 		case !rules.Named(p.Rule).Judged || p.Severity == api.SeverityNotice:
 		case p.Rule == api.RuleUnprotected && g.Replication == "fenced" && !g.Moved: // RuleReadOnly reports the failover
 		case i >= 0:
-			out[i].Text += "; " + strings.TrimPrefix(p.Text, "machine "+g.Name+": ")
+			out[i].Text += "; " + cmp.Or(p.Cause, p.Text)
 		default:
-			out = append(out, Observation{p.Rule, subject, 1, p.Text, p.Action})
+			out = append(out, newObservation(p.Rule, subject, 1, p.Text, p.Action))
 		}
 	}
 	if r.State == api.RecoveryUnknown || r.State == "" || r.StandbyUnknown || r.Rule == api.RuleReadOnly { // these two could not be checked
@@ -143,8 +142,8 @@ func observeRecovery(g api.Group) (out []Observation) {
 	case g.LagUnknown:
 		out = append(out, unknownValue(api.RuleLag, subject))
 	default:
-		out = append(out, Observation{api.RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
-			api.Step("to see what slows it down, run on gateway "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))})
+		out = append(out, newObservation(api.RuleLag, subject, g.LagSeconds, fmt.Sprintf("group %s is %s behind", subject, api.Age(g.LagSeconds)),
+			api.Step("to see what slows it down, run on gateway "+g.Gateway.Name, "weir group lag "+shell.Word(g.Name))))
 	}
 	return out
 }

@@ -41,7 +41,7 @@ func observeGroupHealth(st *api.Status, others []Observation) (out []Observation
 			out = append(out, unknownValue(api.RuleHealth, g.Name))
 		default:
 			told[h.Reason] = true
-			out = append(out, Observation{api.RuleHealth, g.Name, 1, "group " + g.Name + " is " + h.State + ": " + h.Reason, h.Action})
+			out = append(out, newObservation(api.RuleHealth, g.Name, 1, "group "+g.Name+" is "+h.State+": "+h.Reason, h.Action))
 		}
 	}
 	return out

@@ -20,6 +20,6 @@ func observeLock(g api.Group) []Observation {
 	if growth := g.Kept.GrowthBytes; growth > 0 && !q.Full {
 		text += fmt.Sprintf("; at %s a day it will be full in %.1f days", humanize.IBytes(uint64(growth)), float64(q.Bytes-q.Held)/float64(growth))
 	}
-	return []Observation{{api.RuleLockedQuota, g.ID, float64(q.Held) / float64(q.Bytes), text,
-		api.Step("replication pauses at the quota, and locked points cannot be deleted; raise it on a provider node", "weir group quota "+shell.Word(g.ID)+" BYTES")}}
+	return []Observation{newObservation(api.RuleLockedQuota, g.ID, float64(q.Held)/float64(q.Bytes), text,
+		api.Step("replication pauses at the quota, and locked points cannot be deleted; raise it on a provider node", "weir group quota "+shell.Word(g.ID)+" BYTES"))}
 }

@@ -10,7 +10,7 @@ func observePair(p *api.Pair) (out []Observation) {
 	seen := make(map[string]bool)
 	for _, h := range p.Problems {
 		if !seen[h.Rule] {
-			out = append(out, Observation{h.Rule, "pair", 1, h.Reason, h.Action})
+			out = append(out, newObservation(h.Rule, "pair", 1, h.Reason, h.Action))
 		}
 		seen[h.Rule] = true
 	}

@@ -38,9 +38,9 @@ func observeProviders(st *api.Status) (out []Observation) {
 		cause, action = g.Error, g.Health.Action
 	}
 	if len(cut) > 1 { // the groups share one link, so raise one alert
-		return append(out, Observation{api.RuleProviders, allGroups, 1, fmt.Sprintf("%s; %d groups are not being replicated", cause, len(cut)), action})
+		return append(out, newObservation(api.RuleProviders, allGroups, 1, fmt.Sprintf("%s; %d groups are not being replicated", cause, len(cut)), action))
 	}
-	return append(out, Observation{api.RuleProviders, g.Name, 1, cause + "; " + g.ExposureText(), action})
+	return append(out, newObservation(api.RuleProviders, g.Name, 1, cause+"; "+g.ExposureText(), action))
 }
 
 // observeGateways observes, at a provider, whether the gateways are in contact. If there are several and all are
@@ -72,7 +72,7 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 	var texts []string
 	for _, m := range api.MissedGateways(groups) {
 		texts = append(texts, m[0].Gateway.Text())
-		out = append(out, Observation{api.RuleGatewaySilent, subject(m[0]), 1, m.Text(), m.Action(plans)})
+		out = append(out, newObservation(api.RuleGatewaySilent, subject(m[0]), 1, m.Text(), m.Action(plans)))
 	}
 	if len(gateways) < 2 || !allSilent {
 		return out
@@ -84,7 +84,8 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 	if commands := api.FailoverCommands(plans, slices.Concat(api.MissedGateways(groups)...)); len(commands) > 0 {
 		action = api.Step("check this site's link first; if the hosts are lost, fail over their recovery plans, which starts their machines", commands...)
 	}
-	return []Observation{unknownValue(api.RuleGatewaySilent, ""), {api.RuleGatewaySilent, api.AllGateways, 1, "no gateway is online: " + strings.Join(texts, "; "), action}}
+	return []Observation{unknownValue(api.RuleGatewaySilent, ""),
+		newObservation(api.RuleGatewaySilent, api.AllGateways, 1, "no gateway is online: " + strings.Join(texts, "; "), action)}
 }
 
 const (
@@ -104,7 +105,8 @@ func observeHealth(st *api.Status, others []Observation) Observation {
 	if isExplained(h, others) {
 		return unknownValue(api.RuleHealth, subject)
 	}
-	return Observation{api.RuleHealth, subject, 1, h.State + ": " + h.Reason, h.Action}
+	return Observation{Rule: api.RuleHealth, Subject: subject, Value: 1,
+		Text: h.State + ": " + h.Reason, Action: h.Action, Failback: h.Failback}
 }
 
 // isExplained reports whether one of the other observations may already explain the degraded state h.

@@ -10,7 +10,7 @@ import (
 // observeSpace observes how full a file system is. One that is close to its reserve counts as full, because a small file system reaches
 // the reserve before the rule's limit.
 func observeSpace(s api.Space) Observation {
-	o := Observation{api.RuleCapacity, s.Path, s.Used(), "the file system of " + forecast.Name(s) + " has " + forecast.Text(s), "free space on it, or enlarge it"}
+	o := newObservation(api.RuleCapacity, s.Path, s.Used(), "the file system of "+forecast.Name(s)+" has "+forecast.Text(s), "free space on it, or enlarge it")
 	if s.FreeBytes < s.ReserveBytes+s.ReserveBytes/4 {
 		o.Value = 1
 	}

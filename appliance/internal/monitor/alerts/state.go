@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/admin/legacytext"
 )
 
 // stateVersion is the version of State; docs/formats/admin.md describes it.
@@ -94,7 +95,9 @@ func (e *Engine) Restore(s State) error {
 	return nil
 }
 
+// alert restores an alert. The file keeps the fields of release 0.5.0, which rejects others, so Failback comes from the text until the
+// next observation.
 func (x *SavedAlert) alert(r Rule) *Alert {
 	return &Alert{Rule: r, Subject: x.Subject, Since: x.Since, Fired: x.Fired, Ended: x.Ended, Told: x.Told, Value: x.Value, Text: x.Text, Action: x.Action,
-		Held: x.Held, Host: x.Host}
+		Held: x.Held, Host: x.Host, Failback: legacytext.StalledFailback(x.Text)}
 }

@@ -106,7 +106,7 @@ func (r *readiness) refresh(ctx context.Context, g *group.Group, seen *rpc.Group
 		next.next = began.Add(max(readinessRetry, 20*s.Proc.Clock.Now().Sub(began)))
 		if !errors.Is(err, api.ErrUnavailable) { // other checks report that libvirt or the cluster does not answer
 			problem := api.ProblemOf(err)
-			next.obstacle = fmt.Sprintf("%.600s\n%.600s", strings.Join(strings.Fields(strings.TrimPrefix(problem.Detail, problem.Title+": ")), " "), problem.Action)
+			next.obstacle = fmt.Sprintf("%.600s\n%.600s", strings.Join(strings.Fields(problem.Cause()), " "), problem.Action)
 		}
 	}
 	return next

@@ -78,7 +78,7 @@ func (s standbyVolumes) Stop(ctx context.Context, p failback.Permit, report func
 				report(api.Progress{})
 				return nil
 			}
-			report(api.Progress{Waiting: failback.ErrorText(err)})
+			report(api.Progress{Waiting: api.TextWithAdvice(err)})
 			if err := backoff.Sleep(ctx, daemon.StartPoll); err != nil {
 				return err
 			}

@@ -41,7 +41,8 @@ func (s *Manager) Health() api.Health {
 	for _, r := range s.Unfinished() {
 		if failure := r.Progress().Waiting; failure != "" {
 			return api.Health{State: api.HealthDegraded, Reason: "the failback of " + r.Title() + " is held up: " + failure,
-				Action: cmp.Or(r.Action, api.Step("it continues when you have removed the cause; to see its progress", r.Command()+" --status"))}
+				Failback: r.Title(),
+				Action:   cmp.Or(r.Action, api.Step("it continues when you have removed the cause; to see its progress", r.Command()+" --status"))}
 		}
 	}
 	return api.Health{State: api.HealthOK}

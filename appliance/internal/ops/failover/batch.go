@@ -227,7 +227,7 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 		for _, err := range errs {
 			first = cmp.Or(first, err)
 			p := api.ProblemOf(err)
-			if detail := strings.TrimPrefix(p.Detail, p.Title+": "); !slices.Contains(problems, detail) {
+			if detail := p.Cause(); !slices.Contains(problems, detail) {
 				problems = append(problems, detail)
 			}
 			if !slices.Contains(advice, p.Action) {
@@ -241,7 +241,17 @@ func (s *Coordinator) check(ctx context.Context, b batch, in api.FailoverGroupsR
 	case 1:
 		return first
 	}
-	return api.Advise(fmt.Errorf("%w: nothing was failed over:\n%s", api.ErrConflict, strings.Join(problems, "\n")), "%s", api.Steps(advice...))
+	return api.Advise(&refusals{problems}, "%s", api.Steps(advice...))
+}
+
+// refusals is the error of a failover that is refused for several causes.
+type refusals struct{ causes []string }
+
+func (r *refusals) Causes() []string { return r.causes }
+func (r *refusals) Unwrap() error    { return api.ErrConflict }
+
+func (r *refusals) Error() string {
+	return fmt.Sprintf("%v: nothing was failed over:\n%s", api.ErrConflict, strings.Join(r.causes, "\n"))
 }
 
 func (s *Coordinator) checkIdle(f *failover) error {

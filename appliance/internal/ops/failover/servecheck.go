@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/dustin/go-humanize"
 
@@ -224,7 +223,7 @@ func (v *serving) askForOffer(ctx context.Context, gateway string, in serveorder
 	why := reply.NoDisks
 	if noDisks != nil {
 		p := api.ProblemOf(noDisks)
-		why = strings.TrimPrefix(p.Detail, p.Title+": ")
+		why = p.Cause()
 	}
 	if why == "" {
 		return offer, nil

@@ -35,7 +35,8 @@ func (s *Service) Import(ctx context.Context, all []Saved) error {
 	for _, saved := range all {
 		record := planRecord{Plan: saved.Plan, Source: saved.Source, GroupIDs: saved.GroupIDs, Node: s.node(), Changed: now, DrillsSince: now,
 			ExcludedIDs: saved.ExcludedIDs,
-			Readiness:   api.Readiness{Checked: now, Problems: []string{"The plan was restored from a backup, and has not been checked since."}}}
+			Readiness:   api.Readiness{Checked: now}}
+		record.Readiness.AddProblem("The plan was restored from a backup, and has not been checked since", "")
 		_, err := s.store.replace(ctx, saved.Plan.Name, func(p *plan, _ meta.Plans) (*plan, error) { return cmp.Or(p, &plan{planRecord: record}), nil })
 		if err != nil {
 			return err

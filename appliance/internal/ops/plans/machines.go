@@ -3,6 +3,7 @@ package plans
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -31,7 +32,7 @@ func (set groupSet) replacement(g *rpc.GroupStatus) *rpc.GroupStatus {
 
 // currentProblems returns what the cluster's status says against a failover of p now. Unlike the findings of a readiness check, these
 // are never stored, so they begin and end with their causes.
-func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now time.Time) []string {
+func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now time.Time) api.Readiness {
 	var f findings
 	var gateways []string
 	for _, m := range p.members() {
@@ -42,26 +43,31 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 		verdict := judge.Machine(judge.FromCluster(g, now))
 		switch other := groups.replacement(g); {
 		case isAway(g, p.Node) && (verdict.Kind == api.SourceVM || describe.Served(g)) && describe.FailoverTerm(g) != 0:
-			f.problem("%s has been failed over to %s. To bring it home, run: weir failback --plan %s", m.Group, verdict.Live.Where(), shell.Word(p.Plan.Name))
+			f.AddProblem(fmt.Sprintf("%s has been failed over to %s", m.Group, verdict.Live.Where()),
+				fmt.Sprintf("To bring it home, run: weir failback --plan %s", shell.Word(p.Plan.Name)))
 		case isAway(g, p.Node):
-			f.problem("%s has been cut over or failed over, and no gateway protects its machine.", m.Group)
+			f.AddProblem(fmt.Sprintf("%s has been cut over or failed over, and no gateway protects its machine", m.Group), "")
 		case other != nil:
-			f.problem("%s was replaced by the new group %s, so a failover would start from outdated data. Set the plan again with that group.", m.Group, describe.GroupName(other))
+			f.AddProblem(fmt.Sprintf("%s was replaced by the new group %s, so a failover would start from outdated data", m.Group, describe.GroupName(other)),
+				"Set the plan again with that group.")
 		case !inUse(g):
-			f.problem("Gateway %s no longer replicates %s. Restore the group, or remove it from the plan.", g.GetGatewayName(), m.Group)
+			f.AddProblem(fmt.Sprintf("Gateway %s no longer replicates %s", g.GetGatewayName(), m.Group),
+				"Restore the group, or remove it from the plan.")
 		case verdict.Unready != "" && verdict.Kind == "":
-			f.problem("%s. For details, run: weir status", strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:])
+			f.AddProblem(strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:], "For details, run: weir status")
 		case verdict.Unready != "":
-			f.problem("%s. For details, run: weir machine show %s", strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:], shell.Word(verdict.Name))
+			f.AddProblem(strings.ToUpper(verdict.Unready[:1])+verdict.Unready[1:],
+				fmt.Sprintf("For details, run: weir machine show %s", shell.Word(verdict.Name)))
 		}
 		if !verdict.Away {
 			gateways = append(gateways, g.GetGatewayName())
 		}
 	}
 	if risk := describe.SiteRisk(st, gateways); risk != nil {
-		f.problem("The plan depends on the source site: %s. See the runbook of the alert %s.", risk.Reason, risk.Rule)
+		f.AddProblem(fmt.Sprintf("The plan depends on the source site: %s", risk.Reason),
+			fmt.Sprintf("See the runbook of the alert %s.", risk.Rule))
 	}
-	return bounded(f.Problems)
+	return api.Readiness{Problems: bounded(f.Problems), Cause: f.Cause}
 }
 
 // isAway reports whether a plan at the node has nothing to fail over for the group, because its machine has already left.

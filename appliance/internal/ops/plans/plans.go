@@ -92,7 +92,11 @@ func (s *Service) summary(p *plan, groups groupSet) api.PlanSummary {
 		out.Groups[i].Host = describe.HomeGateway(groups[g.ID])
 	}
 	out.CheckProblems = len(out.Readiness.Problems)
-	out.Readiness.Problems = slices.Concat(out.Readiness.Problems, p.currentProblems(s.cluster.CachedStatus(), groups, now))
+	current := p.currentProblems(s.cluster.CachedStatus(), groups, now)
+	if out.CheckProblems == 0 {
+		out.Readiness.Cause = current.Cause
+	}
+	out.Readiness.Problems = slices.Concat(out.Readiness.Problems, current.Problems)
 	return out
 }
 
@@ -117,8 +121,8 @@ func (p *plan) summary(now time.Time) api.PlanSummary {
 	out := api.PlanSummary{Name: p.name(), Node: p.Node, Readiness: p.Readiness, Excluded: slices.Sorted(maps.Values(p.ExcludedIDs)),
 		Active: summaryOf(p.newest((*runRecord).unfinished)), LastDrill: summaryOf(drill), LastPassed: summaryOf(passed)}
 	if checked := p.Readiness.Checked; now.Sub(checked) > checkStale {
-		out.Readiness.Problems = append(slices.Clip(p.Readiness.Problems), fmt.Sprintf("Node %s has not checked the plan since %s. If that node is gone, set the plan again on another node.",
-			p.Node, api.TimeText(checked)))
+		out.Readiness.AddProblem(fmt.Sprintf("Node %s has not checked the plan since %s", p.Node, api.TimeText(checked)),
+			"If that node is gone, set the plan again on another node.")
 	}
 	if times, ok := p.drillTimes(); ok {
 		out.NextDrill = times.Next(p.DrillsSince)

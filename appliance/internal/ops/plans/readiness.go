@@ -1,6 +1,7 @@
 package plans
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,8 @@ const (
 	checkStale   = 3 * checkEvery
 	checkTimeout = 2 * time.Minute
 	maintainPoll = 5 * time.Second
-	findingsMax  = 32 // problems of a plan, and likewise warnings
+	findingsMax  = 32  // problems of a plan, and likewise warnings
+	causeMax     = 500 // characters of the stored cause
 )
 
 // CheckPlan implements admin.Plans. The result is stored only at the plan's own node, because other nodes have other hypervisors.
@@ -75,7 +77,8 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		g := groups[p.GroupIDs[m.Group]]
 		switch {
 		case g == nil:
-			f.problem("The cluster no longer has the group that was called %s. Remove it from the plan, or set the plan again.", m.Group)
+			f.AddProblem(fmt.Sprintf("The cluster no longer has the group that was called %s", m.Group),
+				"Remove it from the plan, or set the plan again.")
 			continue
 		case s.needsNoCheck(g):
 			continue
@@ -84,7 +87,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 			delete(booted, p.GroupIDs[m.Group])
 			continue
 		case errs[i] != nil:
-			f.problem("The definition of %s cannot be read: %v.", m.Group, errs[i])
+			f.AddProblem(fmt.Sprintf("The definition of %s cannot be read: %v", m.Group, errs[i]), "")
 		case machines[i].Source == api.MachineDetected:
 			f.warn("%s has no stored machine definition, so its hardware is guessed. To store one, run on its gateway: weir group machine %s --from FILE", m.Group, shell.Word(g.GetName()))
 		}
@@ -105,7 +108,8 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	}
 	s.checkServing(limited, &f, served)
 	hosts := s.hypervisors.Check(limited, s.toStart(p, groups), definitions)
-	return api.Readiness{Checked: s.proc.Clock.Now(), Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
+	return api.Readiness{Checked: s.proc.Clock.Now(), Cause: fmt.Sprintf("%.*s", causeMax, cmp.Or(f.Cause, hosts.Cause)),
+		Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
 }
 
 // needsNoCheck reports whether a machine is away, which currentProblems reports, or a move has started it at this node. The points of
@@ -134,11 +138,12 @@ func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, 
 		return
 	}
 	if _, err := s.failovers.FailoverGroups(ctx, in, func(api.Progress) {}); err != nil {
-		report := f.warn
+		cause := "A failover without further options would be refused: " + firstCause(err)
 		if errors.Is(err, target.ErrNoSpace) {
-			report = f.problem
+			f.AddProblem(cause, "")
+		} else {
+			f.warn("%s.", cause)
 		}
-		report("A failover without further options would be refused: %s.", firstCause(err))
 		return
 	}
 	for _, id := range in.Groups {
@@ -149,13 +154,14 @@ func (s *Service) tryFailovers(ctx context.Context, f *findings, p *planRecord, 
 	}
 }
 
-// firstCause returns one line for the refusal of a failover, which lists its causes below a heading if there are several.
+// firstCause returns one line for the refusal of a failover.
 func firstCause(err error) string {
 	p := api.ProblemOf(err)
-	lines := strings.Split(strings.TrimPrefix(p.Detail, p.Title+": "), "\n")
-	text := lines[0]
-	if len(lines) > 1 {
-		text = fmt.Sprintf("%s (the first of %d causes)", lines[1], len(lines)-1)
+	text := strings.ReplaceAll(p.Cause(), "\n", "; ")
+	var several interface{ Causes() []string }
+	if errors.As(err, &several) {
+		causes := several.Causes()
+		text = fmt.Sprintf("%s (the first of %d causes)", causes[0], len(causes))
 	}
 	if action, _, _ := strings.Cut(p.Action, "\n"); action != "" && !strings.HasSuffix(action, ":") { // a colon introduces a command
 		text += "; " + action
@@ -174,11 +180,7 @@ func (s *Service) newestMachine(ctx context.Context, g *rpc.GroupStatus) (api.Ma
 	return s.machines.At(ctx, info)
 }
 
-type findings api.Readiness
-
-func (f *findings) problem(format string, args ...any) {
-	f.Problems = append(f.Problems, fmt.Sprintf(format, args...))
-}
+type findings struct{ api.Readiness }
 
 func (f *findings) warn(format string, args ...any) {
 	f.Warnings = append(f.Warnings, fmt.Sprintf(format, args...))
@@ -193,12 +195,12 @@ func (f *findings) checkVolumes(group string, g *rpc.GroupStatus, disks []api.Di
 		})
 		switch {
 		case v.GetPartial():
-			f.problem("The first sync of volume %s of %s is not complete.", v.GetName(), group)
+			f.AddProblem(fmt.Sprintf("The first sync of volume %s of %s is not complete", v.GetName(), group), "")
 		case len(usable) == 0 && !describe.Exempt(g, v):
 			without = append(without, v.GetName())
 		case len(usable) > 0 && !slices.ContainsFunc(usable, func(d api.Disk) bool { return reachable(d.Kind, d.Node, node) }):
-			f.problem("The standby disk of volume %s of %s is on node %s, where the hypervisors of node %s cannot open it. Add one on node %[4]s.",
-				v.GetName(), group, usable[0].Node, node)
+			f.AddProblem(fmt.Sprintf("The standby disk of volume %s of %s is on node %s, where the hypervisors of node %s cannot open it", v.GetName(), group, usable[0].Node, node),
+				fmt.Sprintf("Add one on node %s.", node))
 		case slices.ContainsFunc(usable, func(d api.Disk) bool { return hostconfig.DiskKind(d.Kind) != hostconfig.File }):
 			compared += v.GetSize()
 		}
@@ -242,7 +244,7 @@ func (f *findings) checkChecks(m api.PlanMachine, hooks map[string]string) {
 			continue
 		}
 		if _, err := exec.LookPath(hooks[c.Argument]); err != nil {
-			f.problem("Hook %s, which checks %s, is not a program in this node's setting check_hooks: %v.", c.Argument, m.Group, errors.Unwrap(err))
+			f.AddProblem(fmt.Sprintf("Hook %s, which checks %s, is not a program in this node's setting check_hooks: %v", c.Argument, m.Group, errors.Unwrap(err)), "")
 		}
 	}
 }
@@ -250,7 +252,8 @@ func (f *findings) checkChecks(m api.PlanMachine, hooks map[string]string) {
 func (s *Service) checkNode(f *findings, p api.RecoveryPlan) {
 	onlyServes := len(p.Machines) > 0 && !slices.ContainsFunc(p.Machines, func(m api.PlanMachine) bool { return !m.Serve })
 	if s.proc.Addresses().NBDListeners == "" && !onlyServes {
-		f.problem("Node %s serves no clones, which drills and failovers to an earlier point need. Give it the setting serve_nbd, such as 127.0.0.1:10810.", s.node())
+		f.AddProblem(fmt.Sprintf("Node %s serves no clones, which drills and failovers to an earlier point need", s.node()),
+			"Give it the setting serve_nbd, such as 127.0.0.1:10810.")
 	}
 	if s.proc.Config.DiskPlaces == nil {
 		f.warn("Node %s has no setting disk_places, so a gateway can choose any file or device there as a standby disk. Limit them, as in disk_places: [/srv/standby].", s.node())

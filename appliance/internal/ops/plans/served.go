@@ -138,7 +138,7 @@ func (s *Service) checkServing(ctx context.Context, f *findings, ids []string) {
 	}
 	list, err := s.failovers.FailoverGroups(ctx, api.FailoverGroupsRequest{Groups: ids, Serve: true, DryRun: true}, func(api.Progress) {})
 	if err != nil {
-		f.problem("A failover could not serve the volumes: %s", firstCause(err))
+		f.AddProblem(fmt.Sprintf("A failover could not serve the volumes: %s", firstCause(err)), "")
 		return
 	}
 	for _, one := range list {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -86,7 +85,7 @@ func (a *Agent) answer(ctx context.Context, order *rpc.ServeOrder) error {
 	}
 	if err != nil {
 		p := api.ProblemOf(err)
-		reply = serveorder.Reply{Error: strings.TrimPrefix(p.Detail, p.Title+": "), Advice: p.Action}
+		reply = serveorder.Reply{Error: p.Cause(), Advice: p.Action}
 	}
 	text, err := json.Marshal(reply)
 	if err != nil {

@@ -115,7 +115,7 @@ func (o *machineOptions) read(c *cobra.Command) (machinedef.Imported, error) {
 	}
 	im, err := machinedef.Parse(text)
 	if errors.Is(err, api.ErrInvalid) {
-		err = fmt.Errorf("%w: %s: %s", api.ErrInvalid, name, strings.TrimPrefix(err.Error(), api.ErrInvalid.Error()+": "))
+		err = fmt.Errorf("%w: %s: %s", api.ErrInvalid, name, api.ProblemOf(err).Cause())
 	}
 	return im, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/admin/legacytext"
 	"github.com/weirstor/weir/cmd/weir/internal/cli"
 	"github.com/weirstor/weir/cmd/weir/internal/exit"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
@@ -98,7 +99,7 @@ func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectRe
 		request := o.request
 		request.Standby = &o.common.Standby
 		result, err := client.Do(c.Context(), d, calls.ProtectVMs, calls.With[api.VMProtect]{Body: request})
-		if err == nil || !strings.Contains(err.Error(), `unknown field "standby"`) { // as release 0.3.0 replies
+		if !legacytext.LacksStandbyField(err) {
 			return result, err
 		}
 	}

@@ -276,8 +276,5 @@ func showRetained(p *output.Printer, k *api.Kept) {
 	if k.LockDays > 0 {
 		p.Line("  it has %s", k.LockText())
 	}
-	if text, command, ok := strings.Cut(k.Note, ": "); ok { // two lines, because the status screen truncates long ones
-		p.Line("  %s:", text)
-		p.Line("    %s", command)
-	}
+	Advice(p, "  ", k.Note)
 }
