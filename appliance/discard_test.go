@@ -83,7 +83,7 @@ func TestRevertAtFullQuota(t *testing.T) {
 
 	in := api.RevertRequest{Volume: "web", Point: "night"}
 	_, err := s.reverts.Revert(ctx, "main", in, quiet)
-	if ending(t, group.ErrRefused)(nil, err); !strings.Contains(api.ProblemOf(err).Action, "--discard-unsent") || len(s.main().Path.PendingNames()) > 0 {
+	if ending(t, group.ErrRefused)(nil, err); !strings.Contains(api.ProblemOf(err).Action, "--no-undo") || len(s.main().Path.PendingNames()) > 0 {
 		t.Errorf("%+v; it has left the snapshots %v", api.ProblemOf(err), s.main().Path.PendingNames())
 	}
 	ok(s.migrations.StartMigration(ctx, "main", api.MigrationStart{Handover: true}))

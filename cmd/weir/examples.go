@@ -42,7 +42,7 @@ func examplesOf(c *cobra.Command) string {
 		}
 		if found, _, _ := c.Root().Find(strings.Fields(line)[1:]); found == c {
 			own = append(own, "  "+line)
-		} else if len(below) < groupExamples {
+		} else if !found.Hidden && len(below) < groupExamples {
 			below = append(below, "  "+line)
 		}
 	}

@@ -15,6 +15,23 @@ const tuningTask = "Measure and tune"
 const manualHelp = `The manual is under "Manual" in the web interface, by default at http://127.0.0.1:8480/manual/.
 The Debian package also installs it: start with /usr/share/doc/weir/guide.md.`
 
+// unlisted has the commands that the help and the completion omit. They work, and have their own help and man pages.
+var unlisted = []string{
+	// The appliance's services run these.
+	"appliance confirm", "appliance console", "appliance setup", "appliance system", "appliance welcome",
+	"dump",             // for developers
+	"job start",        // each kind of job has its own command
+	"migrate failback", // superseded by weir failback
+	"volume revert",    // superseded by weir restore
+}
+
+func hideUnlisted(root *cobra.Command) {
+	for _, path := range unlisted {
+		c, _, _ := root.Find(strings.Fields(path)) // TestUnlistedCommands checks the paths
+		c.Hidden = true
+	}
+}
+
 // setHelp gives weir itself its own help screen, and adds the examples to the help of all other commands.
 func setHelp(root *cobra.Command) {
 	standard := root.HelpFunc()
@@ -34,6 +51,9 @@ func printRootHelp(root *cobra.Command) {
 	for _, task := range tasksOf(root) {
 		var names, lines []string
 		for _, c := range task.commands {
+			if c.Hidden {
+				continue
+			}
 			names = append(names, c.Name())
 			lines = append(lines, fmt.Sprintf("  %-*s %s", c.NamePadding(), c.Name(), c.Short))
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +15,7 @@ func TestFirstHelpScreen(t *testing.T) {
 	run([]string{"--help"}, &out, &out)
 	wanted := []string{api.ManualPath, "--standby", "\nMeasure and tune: bench, explain, plan, trace, train\n"}
 	for _, c := range newRoot(io.Discard, io.Discard).Commands() {
-		if c.GroupID != tuningTask {
+		if c.GroupID != tuningTask && !c.Hidden {
 			wanted = append(wanted, "\n  "+c.Name()+" ")
 		}
 	}
@@ -25,5 +26,24 @@ func TestFirstHelpScreen(t *testing.T) {
 	}
 	if name := manPagesCommand().Name(); strings.Contains(out.String(), name) {
 		t.Errorf("the help shows the internal command %s", name)
+	}
+}
+
+// TestUnlistedCommands checks that an unlisted command has its own help, but does not appear in that of its parent.
+func TestUnlistedCommands(t *testing.T) {
+	help := func(words []string) string {
+		var out strings.Builder
+		run(slices.Concat(words, []string{"--help"}), &out, &out)
+		return out.String()
+	}
+	for _, path := range unlisted {
+		words := strings.Fields(path)
+		if own := help(words); !strings.Contains(own, "Usage:\n  weir "+path) {
+			t.Errorf("weir %s has no help:\n%s", path, own)
+		}
+		last := len(words) - 1
+		if parent := help(words[:last]); strings.Contains(parent, "\n  "+words[last]+" ") || strings.Contains(parent, "weir "+path) {
+			t.Errorf("weir %s is listed:\n%s", path, parent)
+		}
 	}
 }

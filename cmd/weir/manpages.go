@@ -64,14 +64,12 @@ func newManPage(c *cobra.Command, date string) *manPage {
 	return p
 }
 
-// subcommands adds a section for each command below c.
+// subcommands adds a section for each command below c, including those that the help omits.
 func (p *manPage) subcommands(c *cobra.Command) {
 	for _, sub := range c.Commands() {
-		if sub.IsAvailableCommand() {
-			p.macro("SH", strings.ToUpper(sub.CommandPath()))
-			p.describe(sub, func(title string) { p.macro("SS", title) })
-			p.subcommands(sub)
-		}
+		p.macro("SH", strings.ToUpper(sub.CommandPath()))
+		p.describe(sub, func(title string) { p.macro("SS", title) })
+		p.subcommands(sub)
 	}
 }
 

@@ -43,6 +43,7 @@ func TestGuideRevert(t *testing.T) {
 	waitDisks(t, ctx, d, "web")
 
 	page.Replace("@14:00", "@"+good.Format(time.DateTime))
+	page.Replace("--at 14:00", "--at "+good.Format(time.RFC3339))
 	page.Replace("4711", regexp.MustCompile(`\d+`).FindString(page.Run("--dry-run")))
 	page.Aside("gw$ weir snapshot ls web@4711 /project", 0, "…", "… plan.txt")
 	page.Aside("gw$ weir snapshot get web@4711 /project/plan.txt --out plan.txt", 0, "…")
@@ -55,7 +56,7 @@ func TestGuideRevert(t *testing.T) {
 	_ = host.Close()
 	shows("bad.img", 7)
 
-	before := regexp.MustCompile(`before-revert-\S+`).FindString(page.Run("revert web@14:00"))
+	before := regexp.MustCompile(`before-revert-\S+`).FindString(page.Run("--yes"))
 	shows("good.img", 7)
 
 	// The command's startup time is unknown, so revert to a time after which nothing has changed.
@@ -65,6 +66,11 @@ func TestGuideRevert(t *testing.T) {
 
 	qemuBlock(t, ctx, "write", nbdURI(d, "db"), 0, 8)
 	page.Aside("gw$ weir volume revert web@"+before+" --all-volumes", 0, "reverted to point "+before+" of …", "…")
+	shows("bad.img", 7)
+
+	weir(t, ctx, d, "volume", "delete", "db", "--yes")
+	page.Aside("gw$ weir restore main/typo --yes --at "+before, 4, "…")
+	page.Aside("gw$ weir restore main/db --yes --at "+before, 0, "reverted to point "+before+" of …", "…")
 	shows("bad.img", 7)
 	weir(t, ctx, d, "snapshot", "delete", "web@"+before)
 	verified(t, ctx, d)

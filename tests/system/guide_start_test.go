@@ -43,7 +43,7 @@ func TestGuideQuickstart(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	page := guide.Follow(t, ctx, weirBinary, "quickstart.md")
 	upAsShown(t, ctx, page, "data")
-	for _, words := range []string{"mkdir", "mkfs", "volume import", "disk add", "wait", "snapshot create", "qemu-io", "snapshot get", "revert", "verify"} {
+	for _, words := range []string{"mkdir", "mkfs", "volume import", "disk add", "wait", "snapshot create", "qemu-io", "snapshot get", "restore", "verify"} {
 		page.Run(words)
 	}
 	run(t, ctx, "cmp", filepath.Join(page.Dir, "old.img"), filepath.Join(page.Dir, "standby.img"))

@@ -67,7 +67,7 @@ func (s *Service) findProtected(name string) (m machine, err error) {
 	}
 	if errors.Is(err, api.ErrNotFound) {
 		return m, api.Advise(fmt.Errorf("%w: this gateway does not protect a machine %q", api.ErrNotFound, name),
-			"run the command at the machine's own gateway; for volumes that hosts attach, use: weir volume revert VOLUME@POINT")
+			"run the command at the machine's own gateway; for volumes that hosts attach, use: weir restore GROUP/VOLUME --at POINT")
 	} else if err != nil {
 		return m, err
 	}

@@ -225,7 +225,7 @@ func (x revertRun) keepPresent(ctx context.Context) (name string, kept replicate
 	}
 	if errors.Is(err, group.ErrRefused) {
 		err = api.Advise(fmt.Errorf("nothing was reverted, because the present state cannot be kept: %w", err),
-			"add --discard-unsent to revert now and lose the unsent writes to these volumes; or %s", api.ProblemOf(err).Action)
+			"add --no-undo to revert now and lose the unsent writes to these volumes; or %s", api.ProblemOf(err).Action)
 	}
 	return name, kept, err
 }

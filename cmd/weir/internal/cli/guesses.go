@@ -17,7 +17,7 @@ func guessHint(command string) string {
 	case "weir backup", "weir replicate", "weir machine add", "weir machine protect":
 		return api.Step("to keep recovery points of a VM", "weir protect vm NAME")
 	case "weir backup restore", "weir recover", "weir revert", "weir rollback", "weir machine restore", "weir snapshot restore":
-		return api.Step("to put a machine back to a recovery point", "weir restore MACHINE --at POINT")
+		return api.Step("to put a machine or a volume back to a recovery point", "weir restore MACHINE --at POINT")
 	case "weir vm", "weir vms", "weir list", "weir ls":
 		return api.Step("to list the machines", "weir machine list")
 	case "weir test", "weir recovery test", "weir recovery drill":

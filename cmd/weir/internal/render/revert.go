@@ -12,8 +12,11 @@ import (
 	"github.com/weirstor/weir/target/shell"
 )
 
+// RevertLine returns the command that reverts a volume, or all volumes of its group, to a point.
+type RevertLine func(volume, point string, all bool) string
+
 // Revert prints the result of a revert or of its dry run. now is the time at the gateway.
-func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time) {
+func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time, undo RevertLine) {
 	did, differ := "reverted", "written"
 	if v.DryRun {
 		did, differ = "would revert", "differ"
@@ -52,10 +55,10 @@ func Revert(p *output.Printer, in api.RevertRequest, v api.Revert, now time.Time
 			continue
 		}
 		if len(v.Volumes) > 1 && len(v.Others) == 0 {
-			p.Line("to undo it: weir volume revert %s@%s --all-volumes", shell.Word(x.Name), shell.Word(v.Before))
+			p.Line("to undo it: %s", undo(x.Name, v.Before, true))
 			return
 		}
-		p.Line("to undo it: weir volume revert %s@%s", shell.Word(x.Name), shell.Word(v.Before))
+		p.Line("to undo it: %s", undo(x.Name, v.Before, false))
 	}
 }
 
@@ -76,8 +79,8 @@ func showBacklog(p *output.Printer, b *api.RevertBacklog) {
 	p.Line("  quota: %s", quota)
 	switch {
 	case b.Quota.Full:
-		p.Line("note: the quota is full, so unsent writes cannot be kept; raise the quota, or revert with --discard-unsent")
+		p.Line("note: the quota is full, so unsent writes cannot be kept; raise the quota, or revert with --no-undo")
 	case b.Overflow || took >= time.Minute:
-		p.Line("note: a revert first sends the unsent writes; --discard-unsent skips that, and loses those to the reverted volumes")
+		p.Line("note: a revert first sends the unsent writes; --no-undo skips that, and loses those to the reverted volumes")
 	}
 }

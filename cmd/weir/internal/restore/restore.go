@@ -40,6 +40,7 @@ func Command() *cobra.Command {
 			"until the restore is complete, and stays shut off afterwards unless --start is given. Its protection continues.\n\n" +
 			"If the VM's host is lost, run it at another gateway of the same site, or at the reinstalled one, which takes the machine over.\n\n" +
 			"Give the name of an attached volume, or of its group for all volumes, to revert them. Hosts must detach them first.\n" +
+			"To bring back a deleted volume, write GROUP/VOLUME.\n" +
 			"At a node, the name of a recovery plan prints the command for each of its members.\n\n" +
 			"For a physical server, boot a rescue system, and run the command there with --disk for each disk to overwrite.\n\n" +
 			"POINT is a snapshot's name, a point's END, latest, or a time, which selects the newest point that is not after it:\n" + pointtime.Forms + ".",

@@ -30,7 +30,7 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 		var forMachine bool
 		err := r.remote.Do(func(d *client.Client) error {
 			st, _ := d.Status(c.Context()) // restoreMachine reports a failure
-			target, err := lookup.Resolve(st, args[0])
+			target, err := resolve(st, args[0])
 			forMachine = errors.Is(err, api.ErrNotFound) || !target.Group.Attached() || isMachine(c, d, args[0])
 			switch {
 			case forMachine:
@@ -47,6 +47,18 @@ func (r *command) orVolumes(restoreMachine func(*cobra.Command, []string) error)
 		}
 		return err
 	}
+}
+
+// resolve is lookup.Resolve, but also accepts a deleted volume as GROUP/VOLUME. The gateway checks that the point contains it.
+func resolve(st api.Status, name string) (lookup.Target, error) {
+	target, err := lookup.Resolve(st, name)
+	group, volume := lookup.SplitVolume(name)
+	if errors.Is(err, api.ErrNotFound) && group != "" && volume != "" && st.Role != api.RoleProvider {
+		if g, err := st.Group(group); err == nil {
+			return lookup.Target{Group: g, Volume: volume}, nil
+		}
+	}
+	return target, err
 }
 
 // isMachine also finds a machine whose group this gateway does not have, such as the VM of a lost host.
@@ -87,6 +99,12 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		return err
 	}
 	in := api.RevertRequest{Volume: target.Volume, Point: cmp.Or(point.Name, fmt.Sprint(point.Point.End)), DiscardUnsent: r.request.NoUndo, Yes: r.yes}
+	undo := func(volume, point string, all bool) string {
+		if all {
+			return shell.Join("weir", "restore", name, "--at", point)
+		}
+		return shell.Join("weir", "restore", g.Name+"/"+volume, "--at", point)
+	}
 	run := func(dryRun bool) error {
 		in.DryRun = dryRun
 		bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
@@ -95,7 +113,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		if err != nil {
 			return err
 		}
-		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, in, out, st.Now.Local()) })
+		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, in, out, st.Now.Local(), undo) })
 	}
 	if r.request.DryRun || r.yes {
 		return run(r.request.DryRun)

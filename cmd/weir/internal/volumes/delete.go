@@ -39,7 +39,7 @@ func deleteCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "delete VOLUME", Short: "Remove a volume with its content on the gateway; points that contain it stay", Args: cobra.ExactArgs(1),
 		Long: "The volume's standby disks are detached and keep their content. The provider keeps the recovery points that contain the\n" +
-			"volume until they expire or are deleted, and weir volume revert can bring the volume back from one of them.",
+			"volume until they expire or are deleted, and weir restore GROUP/VOLUME can bring the volume back from one of them.",
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			if yes {
 				return nil
@@ -136,7 +136,7 @@ func showDeletion(p *output.Printer, x deletion) {
 	} else if !x.Expires.IsZero() {
 		p.Line("  if the group gets no new points, they expire at %s, together with the other volumes' state at those points", output.Time(x.Expires))
 	}
-	p.Line("until then, weir volume revert can bring the volume back; to keep a point for longer, name it with weir snapshot name")
+	p.Line("until then, weir restore GROUP/VOLUME can bring the volume back; to keep a point for longer, name it with weir snapshot name")
 	p.Line("to free the space now, delete them, which also deletes the other volumes' state at those times:")
 	p.Line("  weir snapshot list %s", shell.Word(x.Group+"/"+x.Volume))
 	p.Line("  weir snapshot delete %s@POINT", shell.Word(x.Group+"/"+x.Volume))

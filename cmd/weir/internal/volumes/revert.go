@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/cmd/weir/internal/lookup"
 	"github.com/weirstor/weir/cmd/weir/internal/output"
 	"github.com/weirstor/weir/cmd/weir/internal/render"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // revertCommand is weir volume revert.
@@ -24,7 +25,7 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 	var now time.Time // by the gateway's clock
 	c := &cobra.Command{
 		Use: "revert VOLUME@POINT", Short: "Revert a volume, or its whole group, to a recovery point or a time", Args: cobra.MinimumNArgs(1),
-		Long: lookup.PointHelp + "\n\n" +
+		Long: "Prefer weir restore, which shows what it will do, and asks first.\n\n" + lookup.PointHelp + "\n\n" +
 			"Hosts must detach the volume first. Its present state is kept as a snapshot for 30 days, later points stay, and its\n" +
 			"standby disks are updated. To keep the present state, the gateway first sends all unsent writes. After a ransomware\n" +
 			"attack, skip that with --discard-unsent. The group then creates no recovery points until the revert has fetched and\n" +
@@ -61,12 +62,22 @@ func revertCommand(r *cli.Remote) *cobra.Command {
 				err = badTime
 			}
 			return out, err
-		}, func(p *output.Printer, v api.Revert) { render.Revert(p, in, v, now) }),
+		}, func(p *output.Printer, v api.Revert) { render.Revert(p, in, v, now, revertLine) }),
 	}
 	f := c.Flags()
 	f.BoolVar(&all, "all-volumes", false, "revert all volumes of the group, as they were together")
 	f.BoolVar(&in.DryRun, "dry-run", false, "change nothing: show the point, how much differs, the unsent writes and the quota")
 	f.BoolVar(&in.DiscardUnsent, "discard-unsent", false, "do not keep the present state: unsent writes to the reverted volumes are lost, and the revert cannot be undone")
+	f.BoolVar(&in.DiscardUnsent, "no-undo", false, "the same as --discard-unsent")
 	f.BoolVar(&in.Yes, "yes", false, "confirm a revert that makes other hosts wait in mode sync, uses a former volume of the same name, or discards unsent snapshots")
 	return c
+}
+
+// revertLine is the render.RevertLine of this command.
+func revertLine(volume, point string, all bool) string {
+	line := "weir volume revert " + shell.Word(volume) + "@" + shell.Word(point)
+	if all {
+		line += " --all-volumes"
+	}
+	return line
 }

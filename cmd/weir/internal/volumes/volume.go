@@ -24,7 +24,7 @@ const blockSizeHelp = "sector size, 512 or 4096 bytes (default: that of the imag
 // Command returns weir volume.
 func Command() *cobra.Command {
 	r := &cli.Remote{}
-	c := &cobra.Command{Use: "volume", Short: "Manage volumes: create, import, list, resize, attach, revert, delete"}
+	c := &cobra.Command{Use: "volume", Short: "Manage volumes: create, import, list, resize, attach, delete"}
 	r.AddFlags(c)
 	blockSize := 0
 	var image, from string
