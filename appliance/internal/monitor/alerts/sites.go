@@ -85,7 +85,7 @@ func observeGateways(groups []api.Group, plans []api.PlanSummary) (out []Observa
 		action = api.Step("check this site's link first; if the hosts are lost, fail over their recovery plans, which starts their machines", commands...)
 	}
 	return []Observation{unknownValue(api.RuleGatewaySilent, ""),
-		newObservation(api.RuleGatewaySilent, api.AllGateways, 1, "no gateway is online: " + strings.Join(texts, "; "), action)}
+		newObservation(api.RuleGatewaySilent, api.AllGateways, 1, "no gateway is online: "+strings.Join(texts, "; "), action)}
 }
 
 const (
