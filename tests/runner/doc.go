@@ -10,7 +10,9 @@
 // never retried. The output of every test is kept in build/test/logs.
 //
 // With -resume, a full run keeps its seed and its passes in build/test/resume until every test has passed. A pass counts only
-// for the same test binary, programs, flags, installed packages and input files.
+// for the same test binary, programs, flags, user, installed packages and input files. For a test that starts weir, the inputs are that
+// binary and all files of the tree except other packages' tests. For any other test, they are the files that it has opened, its
+// package's testdata, and the scripts and configuration files of the tree.
 //
 // Package suite decides which tests run, and which of them with the race detector.
 package main
