@@ -34,4 +34,13 @@
 //
 // A batch never shares a page with another batch in flight, and it pads its last page with zeroes. The kernel therefore
 // never has to read a page of a recycled segment from disk.
+//
+// # Record headers are stored twice
+//
+// A lost header would put every block in doubt, so the log copies its headers to header files (docs/formats/write-log.md) at each
+// seal, without a sync.
+//
+// Cost: 64 bytes for each record, and one more write for each epoch.
+//
+// Limits: After a crash, the headers of the last epoch have no copy. Damage to them needs an operator's decision.
 package wal

@@ -7,4 +7,10 @@
 //
 // A Link is one control connection, which carries JSON messages, and several data connections, which carry the mirror's own protocol.
 // docs/formats/pair.md specifies the messages.
+//
+// # The link has its own keys
+//
+// Both gateways share one certificate at the provider, so it cannot tell them apart, and its expiry must not stop the mirror.
+// Each gateway therefore has its own key, which the other one learns when it joins. Joining proves a shared secret in both
+// directions, instead of pinning the primary's key in the token, so that two seeds can be written before either machine exists.
 package link

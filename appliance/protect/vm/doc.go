@@ -45,4 +45,16 @@
 // counters nor the files show a write after that, the bitmap is named after the stamp of the files (start.go). A round uses it if the copy
 // descends from that stamp: because an earlier round has read the files, because this round was reading them, or because a restore
 // has listed the differences (written.go). In every other case, there is no bitmap of that name, and the disk is compared.
+//
+// # Comparisons are throttled by latency
+//
+// No fixed rate suits both an idle NVMe drive and a busy array. The host's counters miss network storage and other hosts, but the
+// latency of Weir's own reads shows the queue on any storage. The limit is that a load which lasts for minutes counts as normal.
+// Weir then adds only about a quarter to that latency, plus 10 ms.
+//
+// # Disk definitions are not read with libvirtxml
+//
+// Package libvirtxml writes and reads the XML of a backup. It drops unknown elements, however, and Weir must refuse to read an
+// image whose <disk> has one. Disks are therefore read as a plain tree, and checked against a list of what is understood. The
+// cost is that a harmless element of a later libvirt stops the rounds of a VM that is shut off, until it is added to that list.
 package vm

@@ -6,4 +6,9 @@
 // An archive has one top entry, followed by its descendants in depth-first order. If files had to be left out, a last entry lists them.
 // The names and links come from a guest's file system and are untrusted, so Extract never follows a symbolic link and never
 // replaces a file. Memory use does not depend on the size of the files.
+//
+// # Files travel as a tar archive
+//
+// A stream cannot change its status once it has begun. The files that could not be read are therefore listed in the archive's
+// last entry, where a user who downloads it in a browser also finds them.
 package filetree

@@ -6,4 +6,10 @@
 //
 // The cluster deletes an object in two steps. It first condemns the object, after which no new entry may refer to it. It deletes
 // the object when the nodes have confirmed that their durable state has no reference to it.
+//
+// # Existing content is not a backlog
+//
+// The packs from before the switch to a bucket are uploaded in batches of about 64 MiB, with all new packs before each batch.
+// When it sends its first object, the uploader holds 11 MB of live heap for 1 GiB of highly compressible content, and 10 MB for
+// 10 GiB. TestUploaderMemory measures that.
 package cloud

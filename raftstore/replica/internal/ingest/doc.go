@@ -8,4 +8,17 @@
 // If a point cannot be decoded, it is copied from another replica. If it is no longer retained, or no replica stores it, a later
 // point is copied instead. If no replica can help, the group is stuck until its gateway sends a resync commit, which is applied
 // to the newest stored point.
+//
+// # A node catches up in order
+//
+// If a node has fallen behind and the wire packs are gone, it asks a peer which blocks changed from one retained recovery point
+// to the next, and reads those blocks. It copies the oldest point first, because an index entry applies to all later points until
+// the next entry.
+//
+// The node skips a retained point only if all other replicas have answered that they do not have it, and at least one of them has
+// a later point.
+//
+// Limits: The node's standby disks advance only as far as the node has caught up. A skipped point leaves a gap, which is reported
+// and can be filled only by replacing the node (docs/runbooks/node-failures.md). Blocks copied from a peer get the class
+// LargeData.
 package ingest
