@@ -170,6 +170,7 @@ func operation(s, requests *schemas, r *calls.Spec) object {
 	if slices.Contains(setupCalls, r) {
 		op["security"] = []object{{"setup": []string{}}}
 		delete(op, "x-weir-role")
+		op["responses"].(object)["default"].(object)["content"] = jsonBody(s.of(reflect.TypeFor[api.Problem]()))
 	} else if r.Method == "POST" {
 		params = append(params, parameter("Idempotency-Key", "header", object{"type": "string", "maxLength": 255},
 			"the same key with the same request within an hour gives the same answer; with another request 422"))
