@@ -92,12 +92,6 @@ func (r *Rules) user(name string) (User, bool) {
 
 var initiatorName = regexp.MustCompile(`^(iqn\.[0-9]{4}-[0-9]{2}\.[!-+\--~]+|eui\.[0-9a-f]{16}|naa\.([0-9a-f]{16}|[0-9a-f]{32}))$`)
 
-// Validate returns the error with which Table.Set would refuse the rules for a new volume.
-func (r Rules) Validate() error {
-	r = r.clone()
-	return r.normalize()
-}
-
 // normalize converts names to their canonical form and rejects invalid rules.
 func (r *Rules) normalize() error {
 	r.RequireAuth = r.RequireAuth && len(r.Users)+len(r.TLS) > 0

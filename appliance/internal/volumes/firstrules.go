@@ -3,7 +3,6 @@ package volumes
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/access"
@@ -31,19 +30,11 @@ func createWithRules(ctx context.Context, g *group.Group, in api.VolumeCreate) (
 		secret = rand.Text()[:secretLength]
 		rules.Users = []access.User{{Name: in.Name, Secret: access.Secret(secret)}}
 	}
-	if err := rules.Validate(); err != nil {
+	// The rules are stored first, so that no crash leaves the volume open. Without their volume, they have no effect.
+	spec.ID = ident.NewVolumeID()
+	if _, err := g.Shared.Access.Set(ctx, spec.ID.UUID, in.Name, rules); err != nil {
 		return nil, "", apierr.Wrap(err)
 	}
-	spec.ID = ident.NewVolumeID()
-	table := g.Shared.Access
-	table.Withhold(spec.ID.UUID, true) // until Set
 	v, err := g.Path.CreateVolume(spec)
-	if err != nil {
-		table.Withhold(spec.ID.UUID, false)
-		return nil, "", apierr.FromVolume(err)
-	}
-	if _, err := table.Set(context.WithoutCancel(ctx), spec.ID.UUID, in.Name, rules); err != nil {
-		return nil, "", errors.Join(apierr.Wrap(err), g.Path.DeleteVolume(in.Name))
-	}
-	return v, secret, nil
+	return v, secret, apierr.FromVolume(err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/recovery/failback"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/raftstore/disk"
+	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/backoff"
 )
@@ -60,9 +61,12 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 }
 
 // recycleDisk adds a file twice. The policy resync accepts the machine's writes, but would also overwrite those of any later user, so
-// the default policy replaces it once the disk is clean.
+// the default policy replaces it once the disk is clean. A device or an export would be refused the second time, because its state does
+// not survive a detachment. It is added once with the policy erase, if all nodes know that.
 func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.Disk, report func(api.Progress)) error {
 	temporary := derivedID(o, spec.GetNode()+spec.GetPlace())
+	st, _, _ := n.Cluster.Latest()
+	addOnce := spec.GetKind() != string(disk.Raw) && st.GetLevel() >= meta.LevelServing
 	for {
 		disks, err := n.Cluster.Disks(ctx, spec.GetGroup())
 		if err != nil {
@@ -73,7 +77,7 @@ func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.
 		switch {
 		case i < 0 && len(disks) > 0 && o.Place.Clone != "" && strings.HasSuffix(spec.GetPlace(), "."+o.Place.Clone+".img"):
 			return removeImage(spec.GetPlace()) // the failover has created it, and has left the standby disk in place
-		case i < 0 && spec.GetKind() != string(disk.Raw): // its state would not survive the detachment
+		case i < 0 && addOnce:
 			err = n.addDisk(ctx, o, spec, ident.NewUUID(), disk.Erase)
 		case i < 0:
 			err = n.addDisk(ctx, o, spec, temporary, disk.Resync)
