@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	textSearch  = regexp.MustCompile(`^strings\.(Contains|EqualFold|(Has|Cut|Trim)(Prefix|Suffix)|Cut|(Last)?Index|SplitN?)$`)
-	messageExpr = regexp.MustCompile(`\.(Get)?(Error|Reason|Detail|Message|Action|Advice)\b|\.(Get)?Text\b|^(message|reason|cause|problem)s?\b`)
+	textSearch  = regexp.MustCompile(`^strings\.(Contains|EqualFold|(Has|Cut)(Prefix|Suffix)|TrimPrefix|Cut|(Last)?Index|SplitN?)$`)
+	messageExpr = regexp.MustCompile(`\.(Get)?(Error|Reason|Detail|Message|Advice)\b|\.(Get)?Text\b|^(message|reason|cause|problem)s?\b`)
 	wordingExpr = regexp.MustCompile("^[\"`].*[a-zA-Z]{3}|\"[.:] \"|Err\\w*\\.Error\\(\\)|^\\w+Text$")
 )
 

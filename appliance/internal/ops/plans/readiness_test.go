@@ -18,13 +18,20 @@ func TestFirstCause(t *testing.T) {
 	for _, c := range []struct{ detail, action, want string }{
 		{"a needs a disk", "add --dir", "a needs a disk; add --dir"},
 		{"no leader", api.Step("to see why", "weir status"), "no leader"},
-		{"nothing was failed over:\na needs a disk\nb needs a disk", "add --disk a\nadd --disk b", "a needs a disk (the first of 2 causes); add --disk a"},
 	} {
 		if got := firstCause(api.Advise(fmt.Errorf("%w: %s", api.ErrConflict, c.detail), "%s", c.action)); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
+	several := api.Advise(twoCauses{api.ErrConflict}, "add --disk a\nadd --disk b")
+	if got, want := firstCause(several), "a needs a disk (the first of 2 causes); add --disk a"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
+
+type twoCauses struct{ error }
+
+func (twoCauses) Causes() []string { return []string{"a needs a disk", "b needs a disk"} }
 
 func TestReadinessProblems(t *testing.T) {
 	for want, setUp := range map[string]func(*fakeSite){
