@@ -99,6 +99,9 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		return err
 	}
 	in := api.RevertRequest{Volume: target.Volume, Point: cmp.Or(point.Name, fmt.Sprint(point.Point.End)), DiscardUnsent: r.request.NoUndo, Yes: r.yes}
+	asked := in // the output says how much older the point is than a requested time
+	asked.Point = r.at
+	asked.Time, _ = lookup.Time(st, r.at) // zero for a name
 	undo := func(volume, point string, all bool) string {
 		if all {
 			return shell.Join("weir", "restore", name, "--at", point)
@@ -113,7 +116,7 @@ func (r *command) revert(c *cobra.Command, d *client.Client, st api.Status, name
 		if err != nil {
 			return err
 		}
-		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, in, out, st.Now.Local(), undo) })
+		return r.remote.Print(c, out, func(p *output.Printer) { render.Revert(p, asked, out, st.Now.Local(), undo) })
 	}
 	if r.request.DryRun || r.yes {
 		return run(r.request.DryRun)
