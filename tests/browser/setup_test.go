@@ -17,6 +17,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/admin/client"
+	"github.com/weirstor/weir/raftstore/enroll"
 	nbd "github.com/weirstor/weir/target/nbd/client"
 	"github.com/weirstor/weir/tests/harness"
 	"github.com/weirstor/weir/tests/testenv"
@@ -187,6 +188,12 @@ func TestSetupCalls(t *testing.T) {
 	second.repeatSetup()
 	second.setUp(api.SetupRequest{Role: api.ApplianceStandby})
 	gateway.checkVolume("gateway")
+	second.must(second.ReplaceNetwork(t.Context(), []api.NetworkCard{{Name: "eth0", Address: "127.0.0.3/8"}}))
+	testenv.Until(t, "tokens have the node's new address", func() bool {
+		created, _ := node.CreateJoinToken(t.Context(), api.JoinTokenCreate{Role: "gateway", Seconds: 3600})
+		token, err := enroll.Parse(created.Token)
+		return err == nil && token.Addresses[0] == "127.0.0.3:"+second.Ports.Node
+	})
 	newSetupMachine(t).setUp(api.SetupRequest{Role: api.ApplianceNode, JoinToken: singleUseToken(t, node, "node")})
 	testenv.Until(t, "the cluster has two nodes", func() bool {
 		cluster, _ := node.Cluster(t.Context())

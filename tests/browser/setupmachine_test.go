@@ -91,6 +91,7 @@ func (m *setupMachine) step(do func() error) error {
 	case m.cutAfter == 0 || m.steps < m.cutAfter:
 		return do()
 	case m.steps == m.cutAfter:
+		defer m.killDaemons()
 		return errors.Join(do(), errNoPower)
 	}
 	return errNoPower
@@ -138,6 +139,10 @@ func (m *setupMachine) systemctl(ctx context.Context, verb, unit string) (err er
 func (m *setupMachine) powerOff() {
 	m.stopWelcome()
 	m.serving.Wait()
+	m.killDaemons()
+}
+
+func (m *setupMachine) killDaemons() {
 	for _, d := range m.daemons {
 		_ = d.Kill()
 	}

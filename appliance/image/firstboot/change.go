@@ -119,7 +119,7 @@ func (m *Machine) setCards(s *Settings, cards []api.NetworkCard) error {
 		cfg, _ := m.configOf(s, role) // a faulty role must not prevent a change of the network
 		for _, listener := range listenAddresses(cfg) {
 			host, _, _ := net.SplitHostPort(listener)
-			if _, moves := moved[host]; moves {
+			if _, moves := moved[host]; moves && !net.ParseIP(host).IsLoopback() {
 				return refuse("cards", "the %s service listens at %s; first change that address to 0.0.0.0 in its settings", role, listener)
 			}
 		}

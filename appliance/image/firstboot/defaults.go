@@ -46,12 +46,18 @@ func (s *Settings) choice() api.ApplianceRole {
 // standbyDir is the directory for standby disks that are files.
 func (m *Machine) standbyDir() string { return filepath.Join(m.data(), "standby") }
 
-func everywhere(port string) *yaml.Node { return scalar(net.JoinHostPort("0.0.0.0", port)) }
+// everywhere returns a listen address for all cards. It includes IPv6 only if the client of the set-up needs that.
+func (p *Plan) everywhere(port string) *yaml.Node {
+	if strings.Contains(p.Address, ":") {
+		return scalar(":" + port)
+	}
+	return scalar("0.0.0.0:" + port)
+}
 
 // TrialSettings returns the default settings for a gateway and a node in one process.
 func (m *Machine) TrialSettings() Settings {
 	s := Settings{Instance: manualInstance, Roles: map[string]yaml.Node{}}
-	m.setDefaults(&s, roleUp, api.ApplianceTrial)
+	m.setDefaults(&s, roleUp, &Plan{SetupRequest: api.SetupRequest{Role: api.ApplianceTrial}})
 	return s
 }
 
@@ -62,17 +68,17 @@ func (m *Machine) adminPort(role string, choice api.ApplianceRole) string {
 	return m.Ports.Admin
 }
 
-func (m *Machine) setDefaults(s *Settings, role string, choice api.ApplianceRole) {
-	s.setKey(role, "admin", everywhere(m.adminPort(role, choice)))
+func (m *Machine) setDefaults(s *Settings, role string, p *Plan) {
+	s.setKey(role, "admin", p.everywhere(m.adminPort(role, p.Role)))
 	if role == roleProvider {
-		s.setKey(role, "listen", everywhere(m.Ports.Node))
+		s.setKey(role, "listen", p.everywhere(m.Ports.Node))
 		return
 	}
-	nbd := everywhere(m.Ports.NBD)
-	if choice == api.ApplianceStandby { // NBD has no secrets
+	nbd := p.everywhere(m.Ports.NBD)
+	if p.Role == api.ApplianceStandby { // NBD has no secrets
 		nbd = scalar(config.Off)
 	}
-	s.setKey(role, "iscsi", everywhere(m.Ports.ISCSI))
+	s.setKey(role, "iscsi", p.everywhere(m.Ports.ISCSI))
 	s.setKey(role, "nbd", nbd)
 }
 
@@ -96,7 +102,7 @@ func (m *Machine) compose(p *Plan, previous *Settings) (*Settings, error) {
 			s.Roles[role] = node
 			continue
 		}
-		m.setDefaults(s, role, p.Role)
+		m.setDefaults(s, role, p)
 		if role != roleGateway {
 			s.setKey(role, "disk_places", sequence(disk.WholeDisks, m.standbyDir()))
 		}
@@ -110,7 +116,7 @@ func (m *Machine) compose(p *Plan, previous *Settings) (*Settings, error) {
 			return nil, refuse("reset_settings", "the previous settings are invalid, and have to be reset: %w", err)
 		}
 		if previous.choice() != p.Role || !hasConsole(cfg) {
-			s.setKey(role, "admin", everywhere(m.adminPort(role, p.Role)))
+			s.setKey(role, "admin", p.everywhere(m.adminPort(role, p.Role)))
 		}
 		if hosts := p.withHosts(cfg.Hosts); len(hosts) > 0 {
 			s.setKey(role, "hosts", sequence(hosts...))
