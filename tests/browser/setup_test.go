@@ -163,6 +163,8 @@ func TestSetupCalls(t *testing.T) {
 	gateway.refuses(in, "needs a join token")
 	in.JoinToken = singleUseToken(t, node, "node")
 	gateway.refuses(in, "admits a node")
+	unrouted := []api.NetworkCard{{Name: "eth0", Address: "127.9.0.5/24"}}
+	gateway.refuses(api.SetupRequest{Role: api.ApplianceTrial, Cards: unrouted}, "without a router")
 	if gateway.Disks()[0].HasData {
 		t.Error("a disk was formatted for an invalid request")
 	}

@@ -17,8 +17,9 @@ import (
 
 // Origin says how a client has reached the appliance.
 type Origin struct {
-	Host    string // the request's Host header
-	LocalIP string // the appliance's end of the connection
+	Host     string // the request's Host header
+	LocalIP  string // the appliance's end of the connection
+	RemoteIP string // the client's end
 }
 
 func (o Origin) name() string { return strings.ToLower((&url.URL{Host: o.Host}).Hostname()) }
@@ -42,7 +43,7 @@ var memberName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 // tokenRoles has the choices that need a join token.
 var tokenRoles = map[api.ApplianceRole]certs.Role{api.ApplianceGateway: certs.Gateway, api.ApplianceNode: certs.Node}
 
-const tokenAdvice = "create a token on the page Cluster of the standby site"
+const tokenAdvice = "create a token in the standby site's console, under Storage, Cluster"
 
 var errNoToken = refuse("join_token", "this role needs a join token; %s", tokenAdvice)
 
@@ -70,6 +71,9 @@ func (a *Activation) Plan(ctx context.Context, in api.SetupRequest, origin Origi
 	p.Cards, err = m.resolveCards(p.Cards)
 	if err != nil {
 		return nil, err
+	}
+	if !m.canReach(p.Cards, origin.RemoteIP) { // the route from DHCP would hide this until the set-up has ended
+		return nil, refuse("cards", "without a router, the appliance could not respond to your address %s", origin.RemoteIP)
 	}
 	p.Address, err = a.nextAddress(p.Cards, origin.LocalIP)
 	if err != nil {

@@ -2,6 +2,7 @@ package firstboot
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
@@ -29,6 +30,16 @@ func (a *Activation) nextAddress(cards []api.NetworkCard, ip string) (string, er
 		return ip, nil
 	}
 	return leased[0], nil
+}
+
+// canReach reports whether the appliance may have a route to ip when cards are in effect.
+func (m *Machine) canReach(cards []api.NetworkCard, ip string) bool {
+	client, _ := netip.ParseAddr(ip)
+	return len(cards) == 0 || slices.ContainsFunc(m.Cards(), func(attached api.NetworkCard) bool {
+		card := configurationOf(attached, cards)
+		network, _ := netip.ParsePrefix(card.Address)
+		return card.Address == "" || card.Gateway != "" || network.Contains(client)
+	})
 }
 
 // addAddresses makes the new static addresses usable without removing the one through which the client is connected.

@@ -67,7 +67,8 @@ func localAddress(r *http.Request) *net.TCPAddr {
 // plan checks a request, which supersedes any form that waits at a new address. The caller holds s.attempt.
 func (s *server) plan(r *http.Request, in api.SetupRequest) (*firstboot.Plan, error) {
 	s.pending = nil
-	return s.activation.Plan(r.Context(), in, firstboot.Origin{Host: r.Host, LocalIP: localAddress(r).IP.String()})
+	origin := firstboot.Origin{Host: r.Host, LocalIP: localAddress(r).IP.String(), RemoteIP: auth.Address(r)}
+	return s.activation.Plan(r.Context(), in, origin)
 }
 
 // apply carries out a plan, and takes the port back if that fails. The caller holds s.attempt.
