@@ -64,13 +64,13 @@ type action struct {
 }
 
 var actions = []action{
-	{"s", "set up", (*Console).setUp},
+	{"s", "set up again", (*Console).setUp},
 	{"n", "network", (*Console).network},
 	{"w", "reset a password", (*Console).resetPassword},
 	{"r", "restart", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "reboot") }},
 	{"p", "power off", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "poweroff") }},
 	{"u", "update from an attached disk", (*Console).update},
-	{"b", "return to the previous version", (*Console).rollback},
+	{"b", "roll back the update", (*Console).rollback},
 }
 
 // Serve shows the state and runs the user's commands. It returns io.EOF when In ends.

@@ -83,7 +83,7 @@ func TestConsole(t *testing.T) {
 		did   []string
 		says  []string
 	}{
-		"nothing":        {"\n\n", fake{unset: "attach a seed"}, nil, []string{"not set up yet", "address 10.0.2.15"}},
+		"nothing":        {"\n\n", fake{unset: "attach a seed"}, nil, []string{"not set up yet", "set up a trial", "address 10.0.2.15"}},
 		"no such letter": {"x\n", fake{}, nil, []string{`"x" is not one of the letters`}},
 		"set up by DHCP": {"s\nyes\ngw\n\n", fake{unset: "why"}, []string{"systemctl stop weir-welcome.service", "start up"}, []string{"vdb: empty", "set up as up"}},
 		"set up again":   {"s\nyes\n", fake{}, []string{"reopen"}, []string{"The data is kept"}},

@@ -65,8 +65,9 @@ func (c *Console) page(s firstboot.Status) string {
 		b.WriteString(", on trial")
 	}
 	b.WriteString("\n")
-	if e, err := c.Versions.Env(); err == nil && e.Previous != "" {
-		line(1, "previous version: "+e.Previous)
+	versions, _ := c.Versions.Env() // a rollback reports the error
+	if versions.Previous != "" {
+		line(1, "previous version: "+versions.Previous)
 	}
 	var addresses []string
 	for _, card := range s.Cards {
@@ -87,6 +88,9 @@ func (c *Console) page(s firstboot.Status) string {
 	for _, link := range s.SetupLinks[:min(len(s.SetupLinks), cardRows)] {
 		line(2, "set up at "+link)
 	}
+	if len(s.SetupLinks) > 0 {
+		line(1, "the browser will warn about the certificate; accept it if it is this one")
+	}
 	for _, service := range s.Services {
 		line(1, strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", service.Name, service.State, service.URL), ", "))
 		line(reasonRows, service.Reason)
@@ -100,14 +104,25 @@ func (c *Console) page(s firstboot.Status) string {
 	if s.LastError != "" {
 		line(errorRows, "last error: "+s.LastError)
 	}
-	b.WriteString("\n")
-	for row := range slices.Chunk(actions, 5) {
-		for _, a := range row {
-			b.WriteString("  [" + a.key + "] " + a.text)
+	return b.String() + menu(s.Configured, versions.Previous != "")
+}
+
+func menu(configured, canRollBack bool) string {
+	const entriesPerRow = 4
+	var b strings.Builder
+	for i, a := range actions {
+		if a.key == "b" && !canRollBack {
+			continue
 		}
-		b.WriteString("\n")
+		if a.key == "s" && !configured {
+			a.text = "set up a trial"
+		}
+		if i%entriesPerRow == 0 {
+			b.WriteString("\n")
+		}
+		b.WriteString("  [" + a.key + "] " + a.text)
 	}
-	return b.String()
+	return b.String() + "\n"
 }
 
 // show prints the page and the prompt. A screen also repeats the result of the last command, which clearing it removes.
