@@ -112,7 +112,7 @@ func TestEachBodyHasALimit(t *testing.T) {
 	if w.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("a long list: %d", w.Code)
 	}
-	if !slices.Contains(large, "setAccess") || slices.Contains(large, "createVolume") {
+	if !slices.Contains(large, "setAccess") || slices.Contains(large, "resizeVolume") {
 		t.Errorf("large bodies are taken by %v", large)
 	}
 }

@@ -132,10 +132,18 @@ func (r *Restoring) base(number uint32, v *OriginVolume) (*base, error) {
 		return nil, fmt.Errorf("%w: none was given", ErrImage)
 	}
 	info := &checkpoint.Volume{Number: number, ID: v.ID, Name: v.Name, Size: v.Size, BlockSize: v.BlockSize}
+	if _, isDevice, _ := r.dir.fs.Identity(path); isDevice { // claimImage reports an error
+		info.Size = 0 // a standby disk on a device is often larger than its volume
+	}
 	image, err := r.dir.claimImage(info, path)
 	if err != nil {
 		return nil, err
 	}
+	if info.Size < v.Size {
+		image.Close()
+		return nil, fmt.Errorf("%w: %s has %d bytes, but the volume has %d", ErrImage, path, info.Size, v.Size)
+	}
+	info.Size = v.Size
 	b, err := r.dir.adopt(info, image, path)
 	if err != nil {
 		image.Close()

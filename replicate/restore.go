@@ -153,7 +153,7 @@ func (opt *RestoreOptions) matchImages(volumes []chain.VolumeState) error {
 // fromImages converts images for a session request.
 func fromImages(images []chain.Image) (out []*rpc.VolumeState) {
 	for _, image := range images {
-		out = append(out, &rpc.VolumeState{Volume: image.Volume.UUID[:], Name: image.Name, Size: image.Size})
+		out = append(out, &rpc.VolumeState{Volume: image.Volume.UUID[:], Name: image.Name, Size: image.Size, MayBeLarger: image.MayBeLarger})
 	}
 	return out
 }

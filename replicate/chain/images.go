@@ -13,6 +13,8 @@ type Image struct {
 	Name   string         // of the volume
 	Size   int64          // of the disk, in bytes
 	Volume ident.VolumeID // the volume that the disk is recorded to hold; zero if there is no record
+
+	MayBeLarger bool // the disk is a block device, of which the volume may take only the beginning
 }
 
 // MatchImages returns an error unless each volume has exactly one image, of its size, that is not recorded to hold another volume.
@@ -49,7 +51,8 @@ func (image Image) match(v VolumeState, group []VolumeState) error {
 		return fmt.Errorf("the disk that is given for volume %s is recorded to hold %s; check the paths, and if the record is out of date, "+
 			"remove the file beside the disk whose name ends in .weir", v.Name, holds)
 	}
-	if image.Size != v.Size {
+	tooLarge := image.Size > v.Size && !image.MayBeLarger
+	if image.Size < v.Size || tooLarge {
 		return fmt.Errorf("the disk that is given for volume %s has %d bytes, but the volume has %d", v.Name, image.Size, v.Size)
 	}
 	return nil

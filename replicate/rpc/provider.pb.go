@@ -220,7 +220,8 @@ type VolumeState struct {
 	BlockSize     uint32                 `protobuf:"varint,4,opt,name=block_size,json=blockSize,proto3" json:"block_size,omitempty"` // bytes
 	StateHash     []byte                 `protobuf:"bytes,5,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
 	Classes       []*ClassCount          `protobuf:"bytes,6,rep,name=classes,proto3" json:"classes,omitempty"`
-	Partial       bool                   `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"` // the volume's first sync was incomplete; the missing ranges read as zeroes
+	Partial       bool                   `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`                              // the volume's first sync was incomplete; the missing ranges read as zeroes
+	MayBeLarger   bool                   `protobuf:"varint,8,opt,name=may_be_larger,json=mayBeLarger,proto3" json:"may_be_larger,omitempty"` // only in OpenSessionRequest.images: chain.Image.MayBeLarger
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +301,13 @@ func (x *VolumeState) GetClasses() []*ClassCount {
 func (x *VolumeState) GetPartial() bool {
 	if x != nil {
 		return x.Partial
+	}
+	return false
+}
+
+func (x *VolumeState) GetMayBeLarger() bool {
+	if x != nil {
+		return x.MayBeLarger
 	}
 	return false
 }
@@ -5203,7 +5211,7 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"wire_bytes\x18\x03 \x01(\x04R\twireBytes\x12\x1f\n" +
 	"\vshare_bytes\x18\x04 \x01(\x04R\n" +
-	"shareBytes\"\xd4\x01\n" +
+	"shareBytes\"\xf8\x01\n" +
 	"\vVolumeState\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\fR\x06volume\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5213,7 +5221,8 @@ const file_provider_proto_rawDesc = "" +
 	"\n" +
 	"state_hash\x18\x05 \x01(\fR\tstateHash\x12-\n" +
 	"\aclasses\x18\x06 \x03(\v2\x13.weir.v1.ClassCountR\aclasses\x12\x18\n" +
-	"\apartial\x18\a \x01(\bR\apartial\"\xfa\x03\n" +
+	"\apartial\x18\a \x01(\bR\apartial\x12\"\n" +
+	"\rmay_be_larger\x18\b \x01(\bR\vmayBeLarger\"\xfa\x03\n" +
 	"\x12OpenSessionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1d\n" +
 	"\n" +

@@ -12,7 +12,8 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// A block device with old data is erased, serves a volume after a failover, and is its standby disk again after the failback.
+// A block device that is larger than its volume and has old data is erased. It serves the volume after a failover, and is its
+// standby disk again after the failback.
 //
 //weir:full-only
 func TestFailbackKeepsABlockDevice(t *testing.T) {
@@ -37,8 +38,9 @@ func TestFailbackKeepsABlockDevice(t *testing.T) {
 	awaitSuccess(t, s.gateway, "disk", "add", "v", "block", device.Name(), "--policy", "erase")
 	write(s.gateway, "0 1M")
 
-	awaitSuccess(t, s.provider, "failover", "v", "--serve", "--gateway", "gw2", "--force")
+	weir(t, ctx, s.provider, "failover", "gw1/main", "--serve", "--gateway", "gw2", "--force")
 	write(standby, "1M 1M")
+	weir(t, ctx, standby, "verify", "v")
 	awaitSuccess(t, s.provider, "failback", "v")
 	authorizeFailback(t, s.provider, s.gateway.Data)
 	awaitFailbackRun(t, s.provider, "is done", hasStage(api.StageDone))

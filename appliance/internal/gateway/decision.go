@@ -43,7 +43,7 @@ func (gw *Gateway) DecideGroup(ctx context.Context, group string, a api.GroupAct
 	if err := gw.checkDecision(entry, was, a); err != nil {
 		return d, err
 	}
-	images, err := gw.inspectDisks(a.Disks, was.Group)
+	images, err := gw.inspectDisks(a.Disks, was.Group, a.TrustDisks)
 	if err != nil {
 		return d, err
 	}
@@ -283,7 +283,7 @@ func (gw *Gateway) checkImages(ctx context.Context, from ident.GroupID, images [
 }
 
 // inspectDisks checks and describes the disks of a restore. g is the group that it replaces, or nil if that is not open.
-func (gw *Gateway) inspectDisks(disks map[string]string, g *group.Group) ([]chain.Image, error) {
+func (gw *Gateway) inspectDisks(disks map[string]string, g *group.Group, trusted bool) ([]chain.Image, error) {
 	for volume, path := range disks {
 		if path == "" {
 			return nil, fmt.Errorf("%w: volume %s has no disk", api.ErrInvalid, volume)
@@ -296,7 +296,7 @@ func (gw *Gateway) inspectDisks(disks map[string]string, g *group.Group) ([]chai
 	if g != nil {
 		own = g.Path.Volumes()
 	}
-	images, err := restore.InspectImages(disks, own)
+	images, err := restore.InspectImages(disks, own, trusted)
 	switch {
 	case errors.Is(err, intercept.ErrInUse):
 		return nil, api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "shut down whatever uses it; if that is the clone of an instant cutover, run at its node: weir clone delete CLONE")

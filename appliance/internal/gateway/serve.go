@@ -22,7 +22,7 @@ func (gw *Gateway) ServeGroup(name string, from ident.GroupID, holder ident.UUID
 		return err
 	}
 	defer admitted()
-	if _, err := gw.inspectDisks(disks, nil); err != nil {
+	if _, err := gw.inspectDisks(disks, nil, true); err != nil {
 		return err
 	}
 	if !gw.enter() {

@@ -23,7 +23,7 @@ func (s *SessionService) checkRestore(group ident.GroupID, r *rpc.OpenSessionReq
 		if err != nil {
 			return fmt.Errorf("disk of volume %.64q: %w", m.GetName(), err)
 		}
-		images = append(images, chain.Image{Name: m.GetName(), Size: m.GetSize(), Volume: ident.VolumeID{UUID: id}})
+		images = append(images, chain.Image{Name: m.GetName(), Size: m.GetSize(), Volume: ident.VolumeID{UUID: id}, MayBeLarger: m.GetMayBeLarger()})
 	}
 	head := consensus.View(s.raft, func(st *meta.State) meta.Entry { return st.PointsOf(group).Head() })
 	if head.Point.IsZero() {

@@ -13,8 +13,8 @@ import (
 
 // InspectImages describes the disks on which a restore is to continue. paths maps volume names to disks. It changes nothing, and
 // returns intercept.ErrImage or intercept.ErrInUse for a disk that cannot become a volume. The images of the volumes in own may be in
-// use, because the restore closes them.
-func InspectImages(paths map[string]string, own []*intercept.Volume) ([]chain.Image, error) {
+// use, because the restore closes them. Only a trusted device may be larger than its volume, because a machine may have used all of it.
+func InspectImages(paths map[string]string, own []*intercept.Volume, trusted bool) ([]chain.Image, error) {
 	var images []chain.Image
 	for _, name := range slices.Sorted(maps.Keys(paths)) {
 		image, err := inspectImage(paths[name], own)
@@ -25,6 +25,7 @@ func InspectImages(paths map[string]string, own []*intercept.Volume) ([]chain.Im
 			return nil, fmt.Errorf("%w: %s is given for both volume %s and volume %s", intercept.ErrImage, paths[name], images[i].Name, name)
 		}
 		image.Name = name
+		image.MayBeLarger = trusted && isBlockDevice(paths[name])
 		images = append(images, image)
 	}
 	return images, nil
@@ -40,6 +41,11 @@ func inspectImage(path string, own []*intercept.Volume) (image chain.Image, err 
 		return image, fmt.Errorf("%w: %w; remove that file if you are sure which volume the disk holds", intercept.ErrImage, err)
 	}
 	return image, nil
+}
+
+func isBlockDevice(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().Type() == os.ModeDevice
 }
 
 func sameFile(a, b string) bool {

@@ -202,7 +202,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		},
 	}
 	if len(f.Disks) > 0 {
-		if opt.Images, err = InspectImages(f.Disks, nil); err != nil {
+		if opt.Images, err = InspectImages(f.Disks, nil, f.TrustDisks); err != nil {
 			return "", err
 		}
 		point, err := replicate.Continue(ctx, opt, f.Disks)
