@@ -7,6 +7,9 @@ import (
 	"github.com/weirstor/weir/admin/api"
 )
 
+// zeroClass includes discards, so its bytes do not count as savings.
+const zeroClass = "ZeroBlock"
+
 // classTitles has the names of the classes, in the order of classOrder.
 var classTitles = [len(classOrder)]string{"Metadata", "Small changes", "Medium changes", "Large changes", "Zero or unchanged"}
 
@@ -31,7 +34,7 @@ func classTableOf(ctx context.Context, v *visit, volume string) classTable {
 	if err != nil {
 		return classTable{Problem: api.ProblemOf(err)}
 	}
-	table := classTable{VolumeTraffic: traffic, Total: classRow{Title: "Total"}}
+	table := classTable{VolumeTraffic: traffic, Total: classRow{Title: "Total without zeroes"}}
 	for i, class := range classOrder {
 		at := slices.IndexFunc(traffic.Classes, func(c api.ClassTraffic) bool { return c.Class == class })
 		if at < 0 {
@@ -39,6 +42,9 @@ func classTableOf(ctx context.Context, v *visit, volume string) classTable {
 		}
 		row := classRow{traffic.Classes[at], classTitles[i]}
 		table.Rows = append(table.Rows, row)
+		if class == zeroClass {
+			continue
+		}
 		table.Total.Changed += row.Changed
 		table.Total.Sent += row.Sent
 	}

@@ -83,6 +83,7 @@ type migrationActions struct {
 	Group     string
 	Argument  string   // the group's name as a command argument
 	Lacking   []string // volumes without a standby disk
+	FileOnly  []string // volumes whose standby disks are all files
 	State     string   // of an active migration; empty when there is none
 	Disks     int
 	Moved     bool // the machines run at the destination
@@ -111,6 +112,8 @@ func migrationActionsOf(m migrationView) migrationActions {
 	for _, name := range m.Group.Volumes {
 		if !slices.ContainsFunc(m.Group.Disks, func(d api.Disk) bool { return d.Volume == name }) {
 			a.Lacking = append(a.Lacking, name)
+		} else if !slices.ContainsFunc(m.Group.Disks, func(d api.Disk) bool { return d.Volume == name && d.Kind != "raw" }) {
+			a.FileOnly = append(a.FileOnly, name)
 		}
 	}
 	return a

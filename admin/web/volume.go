@@ -103,6 +103,7 @@ type volumeView struct {
 	Group    groupView
 	Safety   stateLabel
 	Operator bool
+	OneSite  bool // this daemon is also the provider
 	Sessions []api.Session
 	Disks    []api.Disk
 	Map      changeMap
@@ -116,6 +117,7 @@ func volumeParts(ctx context.Context, v *visit) ([]part, error) {
 	}
 	view := volumeView{Group: groupOfVolume(v, x), Sessions: sessionsOf(v, x), Operator: v.viewer.MayOperate()}
 	view.volumeRow = volumeRow{Volume: x, Now: v.site.history.volumeRate(x.ID, v.status.Now), Standby: standbyLabel(view.Group, x)}
+	view.OneSite = v.status.Role == api.RoleAll
 	view.Safety = safetyOf(view.Group, view.Standby)
 	for _, d := range v.status.Disks {
 		if d.VolumeID == x.ID {
@@ -144,8 +146,8 @@ func safetyOf(g groupView, standby stateLabel) stateLabel {
 		return g.Word
 	case !recoverable:
 		return stateLabel{"warn", sentence(cmp.Or(g.Recovery.Reason, "its protection is not known"))}
-	case standby.Mark == "idle":
-		return stateLabel{"warn", "Protected by recovery points, but without a standby disk"}
+	case standby.Mark != "ok" && standby.Mark != "busy":
+		return stateLabel{"warn", "Protected by recovery points, but without a usable standby disk"}
 	}
 	return stateLabel{"ok", "Protected by recovery points and a standby disk"}
 }

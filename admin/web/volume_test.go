@@ -15,7 +15,8 @@ func (f *fake) AttachSteps(_ context.Context, in api.AttachRequest, reachedAt st
 }
 
 func (f *fake) VolumeTraffic(context.Context, string) (api.VolumeTraffic, error) {
-	return api.VolumeTraffic{Classes: []api.ClassTraffic{{Class: "SmallData", Changed: 1000, Sent: 30}, {Class: "LargeData", Changed: 1000, Sent: 770}}}, nil
+	return api.VolumeTraffic{Classes: []api.ClassTraffic{{Class: "SmallData", Changed: 1000, Sent: 30}, {Class: "LargeData", Changed: 1000, Sent: 770},
+		{Class: zeroClass, Changed: 1 << 30}}}, nil
 }
 
 func (f *fake) DiskCandidates(context.Context) ([]api.DiskCandidate, error) {
@@ -27,6 +28,15 @@ func TestVolumePages(t *testing.T) {
 	expectPage(t, site, "/volumes", `value="a">`, `value="b" disabled`, `value="c" selected`, "Erase the data", "serial number", `value="" selected>A new group`)
 	expectPage(t, site, "/volumes/vm0", "connect example.com", "97 %", "23 %", "60 %", "!listen only on this computer")
 	expectPage(t, site, "/volumes/vm0?address=127.0.0.1", "connect 127.0.0.1", "listen only on this computer")
+}
+
+func TestApplianceWarnsOfAMigrationToAFile(t *testing.T) {
+	for kind, want := range map[string]string{"raw": "is a file", "block": "!is a file"} {
+		st := manyGroups(1)
+		st.Appliance = true
+		st.Disks[0].Kind = kind
+		expectPage(t, newSite(t, &fake{status: st}), "/groups/g0/migration", "Start migration", want)
+	}
 }
 
 func TestOnlyARecoverableVolumeIsCalledProtected(t *testing.T) {

@@ -45,7 +45,7 @@ await scenario(async () => {
     if ((await write("")).code === 0) throw new Error("a host has written without the secret");
     const { code, out } = await write(`web%${secret}@`);
     if (code !== 0) throw new Error(out);
-    await sees(page, "#classes tr", /Total\s*1.0 MiB/);
+    await sees(page, "#classes tr", /Total without zeroes\s*1.0 MiB/);
     const other = await page.context().newPage();
     for (const path of ["/volumes/web", "/api/v1/audit", "/api/v1/volumes/web"]) {
       await other.goto(path);
