@@ -42,7 +42,7 @@ func Advice(rule, advice string) string {
 				notes = append(notes, flagNote)
 			}
 		case way.Text != "":
-			lines = append(lines, way.Text+".")
+			lines = appendWay(lines, way.Text+".")
 		default:
 			lines = append(lines, "  "+line.Text)
 			if IsRemote(line.Text) {
@@ -55,7 +55,19 @@ func Advice(rule, advice string) string {
 			lines = append(lines, note)
 		}
 	}
-	return strings.Join(slices.Compact(lines), "\n")
+	return strings.Join(lines, "\n")
+}
+
+// appendWay completes the sentence that introduced a command. Several commands in a row may have the same replacement.
+func appendWay(lines []string, way string) []string {
+	last := len(lines) - 1
+	switch {
+	case last >= 0 && strings.HasSuffix(lines[last], ":"):
+		lines[last] += " " + way
+	case last < 0 || !strings.HasSuffix(lines[last], way):
+		lines = append(lines, way)
+	}
+	return lines
 }
 
 // Problem returns a copy of p with adapted advice.

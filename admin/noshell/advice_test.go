@@ -15,12 +15,12 @@ import (
 func TestAdvice(t *testing.T) {
 	for _, c := range []struct{ rule, advice, want string }{
 		{api.RuleHealth, "", ""},
-		{"", "for details, see: weir events", "for details, see:\nThe page Events."},
+		{"", "for details, see: weir events", "for details, see: The page Events."},
 		{"", api.Step("stop it", "virsh destroy web"), "stop it:\n  virsh destroy web"},
 		{"", api.Step("attach it", "weir volume attach web"), "attach it:\n  weir volume attach web"},
 		{"", api.Step("then", "weir failback web --cancel"), "then:\n  weir failback web --cancel\n" + RemoteNote},
-		{"", api.Step("then", "weir provider recover --force"), "then:\n“Recover from this node” on the page System of that node."},
-		{"", api.Step("then", "weir group lock main 1 --shorten"), "then:\n" + byGrowth.Text + "."},
+		{"", api.Step("then", "weir provider recover --force"), "then: “Recover from this node” on the page System of that node."},
+		{"", api.Step("then", "weir group lock main 1 --shorten"), "then: " + byGrowth.Text + "."},
 		{"", "start with --replication on", "start with --replication on\n" + flagNote},
 		{api.RuleCapacity, "free space on it", "free space on it\n" + growthNote},
 	} {

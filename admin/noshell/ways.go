@@ -35,7 +35,7 @@ var buttons = map[string]Way{
 	"weir disk list":          {"“Standby disks” on the page Cluster", "/cluster#h-disks"},
 	"weir events":             {"The page Events", ""},
 	"weir failback":           {"“Fail back” on the page Fail over of the standby site", ""},
-	"weir failover":           {"The page Fail over of the standby site", ""},
+	"weir failover":           {"“Fail over” in the console of a node", ""},
 	"weir group quota":        {"“Set the quota” in the settings of the group", "/groups"},
 	"weir job cancel":         {"The page Jobs", "/jobs"},
 	"weir job list":           {"The page Jobs", "/jobs"},

@@ -67,6 +67,7 @@ func (v *visit) nextSteps() (_ nextStepsCard, some bool) {
 	for _, m := range list.Items {
 		if m.Kind == "" && canFailBack(m) {
 			card.Served = append(card.Served, m)
+			card.Standby = "" // the standby disks may be in use as the volumes
 		}
 	}
 	if !steps.Machine {

@@ -39,17 +39,16 @@ await scenario(async () => {
     await page.getByLabel("Name").fill("admin");
     await page.getByLabel("Password").fill(password);
     await page.getByRole("button", { name: "Log in" }).click();
-    await page.getByText("What to do").first().click();
     await sees(page, "#health", "“Fail back” on the page Fail over");
   });
 
   await step("the first page of the node shows the way back", page, async () => {
     await page.goto("/");
-    await sees(page, ".next", "Fail back gw1/main");
+    await sees(page, ".next", "Fail back gw1-main");
   });
 
   await step("the failback is reviewed at home", page, async () => {
-    await follow("Fail back gw1/main");
+    await follow("Fail back gw1-main");
     await confirm("Start failback");
     await follow("Authorize on gw1");
     await sees(page, "#review", "Authorize failback");

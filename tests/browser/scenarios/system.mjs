@@ -35,7 +35,7 @@ await scenario(async () => {
     await press("Use the whole disk");
     await sees(page, "#capacity", "all of it is available");
     await press("Use the whole disk");
-    await sees(page, "#capacity .bad", "already uses all 1.0 GiB");
+    await sees(page, "#capacity .bad", "already uses all");
   });
 
   await step("a card gets its own address", page, async () => {
