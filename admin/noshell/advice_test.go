@@ -17,7 +17,7 @@ func TestAdvice(t *testing.T) {
 		{api.RuleHealth, "", ""},
 		{"", "for details, see: weir events", "for details, see: The page Events."},
 		{"", api.Step("stop it", "virsh destroy web"), "stop it:\n  virsh destroy web"},
-		{"", api.Step("attach it", "weir volume attach web"), "attach it:\n  weir volume attach web"},
+		{"", api.Step("attach it", "weir volume attach web --stay"), "attach it:\n  weir volume attach web --stay"},
 		{"", api.Step("then", "weir failback web --cancel"), "then:\n  weir failback web --cancel\n" + RemoteNote},
 		{"", api.Step("then", "weir provider recover --force"), "then: “Recover from this node” on the page System of that node."},
 		{"", api.Step("then", "weir group lock main 1 --shorten"), "then: " + byGrowth.Text + "."},

@@ -45,6 +45,8 @@ var buttons = map[string]Way{
 	"weir migrate start":      {"“Start migration” on the page Migration of the gateway", ""},
 	"weir scrub":              {"“Scrub the store” on the page Cluster", ""},
 	"weir snapshot retention": {"“Retention” in the settings of the group", "/groups"},
+	"weir volume access":      {"“Edit access rules” on the volume's page at its gateway", ""},
+	"weir volume attach":      {"The steps on the volume's page", ""},
 	"weir status":             {"The page Overview", ""},
 }
 

@@ -23,7 +23,7 @@ func TestPagesOfAnApplianceNeedNoShell(t *testing.T) {
 			st.Appliance = true
 			st.Addresses.Provider = "p1:8481"
 			st.Alerts = []api.Alert{{Rule: api.FaultMajority, Action: api.Step("run", "weir provider recover --force", "weir cluster transfer")}}
-			site := newSite(t, &fake{status: st})
+			site := newSite(t, &fake{status: st, events: []api.Event{{Seq: 1, Text: "for the list, run: weir doctor"}}})
 			for _, p := range new(Site).allPages() {
 				if p.nav == "system" || p.nav == "manual" {
 					continue
@@ -37,7 +37,7 @@ func TestPagesOfAnApplianceNeedNoShell(t *testing.T) {
 						t.Errorf("%s at a %s shows %q", p.path, role, command)
 					}
 				}
-				for _, text := range []string{"Protect a VM", "VMs on this host", "Select VMs", "systemctl restart weir", "journalctl", "/var/lib/images"} {
+				for _, text := range []string{"Protect a VM", "VMs on this host", "Select VMs", "weir doctor", "journalctl", "/var/lib/images"} {
 					if strings.Contains(body, text) {
 						t.Errorf("%s at a %s has %q", p.path, role, text)
 					}

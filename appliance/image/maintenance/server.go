@@ -14,7 +14,6 @@ import (
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/appliance/image/firstboot"
 	"github.com/weirstor/weir/appliance/image/slots"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 )
 
 // bodyBytesMax limits the bodies other than an update file.
@@ -95,7 +94,7 @@ func handle[In, Out any](mux *http.ServeMux, call calls.Call[In, Out], serve fun
 		response, err := answer(r)
 		_, _ = io.CopyN(io.Discard, r.Body, api.UpdateBytesMax) // a browser reads no response before it has sent everything
 		if err != nil {
-			problem := api.ProblemOf(apierr.Wrap(err))
+			problem := api.ProblemOf(err)
 			w.Header().Set("Content-Type", api.ProblemMediaType)
 			w.WriteHeader(problem.Status)
 			_ = json.NewEncoder(w).Encode(problem) // the caller may have disconnected

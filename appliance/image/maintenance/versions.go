@@ -9,6 +9,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
 	"github.com/weirstor/weir/appliance/image/slots"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 func (s *Service) versions() (api.SystemVersions, error) {
@@ -34,14 +35,16 @@ func (s *Service) installUpdate(ctx context.Context, in calls.InstallUpdateIn) (
 		_, err = s.Boot.Install(ctx, in.Body, agreed)
 	}
 	if err != nil {
-		return api.SystemVersions{}, explainUpdate(err)
+		return api.SystemVersions{}, explainBootError(err)
 	}
 	return s.versions()
 }
 
-func explainUpdate(err error) error {
+func explainBootError(err error) error {
 	invalid := fmt.Errorf("%w: %w", api.ErrInvalid, err)
 	switch {
+	case errors.Is(err, errkind.Conflict), errors.Is(err, errkind.NotFound):
+		return fmt.Errorf("%w: %w", api.ErrConflict, err)
 	case errors.Is(err, slots.ErrUnsigned):
 		return api.At("unsigned", api.Advise(invalid, "if you trust its source, allow a file without a trusted signature"))
 	case errors.Is(err, slots.ErrOlder):
@@ -60,7 +63,7 @@ func (s *Service) rollBack(ctx context.Context, _ calls.None) (api.SystemVersion
 	}
 	defer s.end()
 	if _, err := s.Boot.Rollback(ctx); err != nil {
-		return api.SystemVersions{}, err
+		return api.SystemVersions{}, explainBootError(err)
 	}
 	return s.versions()
 }

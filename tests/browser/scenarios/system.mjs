@@ -76,7 +76,7 @@ await scenario(async () => {
     const token = await page.request.post("/api/v1/tokens", { headers, data: { name: "laptop", role: "admin" } });
     writeFileSync(facts.root + "/p1.token", (await token.json()).secret);
     await succeeds("sh", "-exc", `cd "$0"; tar tzf bundle.tar.gz | grep doctor.json; grep -q absent journal; chmod +x weir
-      export PATH="$0" XDG_CONFIG_HOME="$0" XDG_CACHE_HOME="$0"; ${await page.locator("#c-connect").innerText()}; weir cluster status`, facts.root);
+      export PATH="$0" XDG_CONFIG_HOME="$0/home" XDG_CACHE_HOME="$0/home"; ${await page.locator("#c-connect").innerText()}; weir cluster status`, facts.root);
   });
 
   await step("a rollback is selected and canceled", page, async () => {
