@@ -298,7 +298,8 @@ func (s *Servers) WarnExposed() {
 		for _, v := range volumes {
 			look(v.Name(), v.ID().UUID)
 		}
-		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 {
+		// An appliance always listens on the network, and its form for a volume proposes access rules.
+		if at := s.proc.Addresses().OpenToOthers(); len(volumes) == 0 && len(at) > 0 && !s.proc.OnAppliance() {
 			s.proc.Event("warning", "access.open", api.NewVolumesExposed(at))
 		}
 	} else {
