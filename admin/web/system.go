@@ -127,7 +127,7 @@ func systemParts(_ context.Context, v *visit) ([]part, error) {
 		return []part{{"health", "problem", api.ProblemOf(err)}, {"sizes", "nothing", nil}, {"versions", "nothing", nil},
 			{"recover", "nothing", nil}}, nil
 	}
-	if state.Change != nil && state.Change.Error == state.LastError {
+	if state.Change != nil && state.Change.State == api.ChangeFailed { // the last error would repeat it
 		state.LastError = ""
 	}
 	disk := capacity{SystemDisk: state.DataDisk, UsedBytes: state.DataDisk.SizeBytes - state.DataDisk.FreeBytes}
