@@ -15,7 +15,6 @@ var classTitles = [len(classOrder)]string{"Metadata", "Small changes", "Medium c
 
 // classTable shows what each class has changed and sent.
 type classTable struct {
-	api.VolumeTraffic
 	Rows    []classRow
 	Total   classRow
 	Problem *api.Problem
@@ -34,7 +33,7 @@ func classTableOf(ctx context.Context, v *visit, volume string) classTable {
 	if err != nil {
 		return classTable{Problem: api.ProblemOf(err)}
 	}
-	table := classTable{VolumeTraffic: traffic, Total: classRow{Title: "Total without zeroes"}}
+	table := classTable{Total: classRow{Title: "Total without zeroes"}}
 	for i, class := range classOrder {
 		at := slices.IndexFunc(traffic.Classes, func(c api.ClassTraffic) bool { return c.Class == class })
 		if at < 0 {

@@ -230,6 +230,7 @@
       await resolveTimes(form);
       const { body, query } = read(form);
       const empty = method === "DELETE" || (Object.keys(body).length === 0 && form.dataset.empty === undefined);
+      if (form.dataset.waiting) progressOf(form)({ what: form.dataset.waiting }); // for a slow call that reports no progress
       const onProgress = form.dataset.long !== undefined ? progressOf(form) : undefined;
       const answer = await call(method, fill(address, form) + query, empty ? undefined : body, onProgress, form.dataset.job !== undefined);
       after(form, answer);
