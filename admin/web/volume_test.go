@@ -25,9 +25,9 @@ func (f *fake) DiskCandidates(context.Context) ([]api.DiskCandidate, error) {
 
 func TestVolumePages(t *testing.T) {
 	site := newSite(t, &fake{status: manyGroups(1), viewer: Viewer{Role: RoleAdmin}})
-	expectPage(t, site, "/volumes", `value="a">`, `value="b" disabled`, `value="c" selected`, "Erase the data", "serial number", `value="" selected>A new group`)
-	expectPage(t, site, "/volumes/vm0", "connect example.com", "97 %", "23 %", "60 %", "!listen only on this computer")
-	expectPage(t, site, "/volumes/vm0?address=127.0.0.1", "connect 127.0.0.1", "listen only on this computer")
+	expectPage(t, site, "/volumes", `value="" selected>A new group`, `value="a">`, `value="b" disabled`, `value="c" selected`, "serial number", "Erase the data")
+	expectPage(t, site, "/volumes/vm0", "97 %", "23 %", "60 %", "connect example.com", "!listen only on this computer")
+	expectPage(t, site, "/volumes/vm0?address=127.0.0.1", "listen only on this computer", "connect 127.0.0.1")
 }
 
 func TestApplianceWarnsOfAMigrationToAFile(t *testing.T) {
@@ -35,7 +35,7 @@ func TestApplianceWarnsOfAMigrationToAFile(t *testing.T) {
 		st := manyGroups(1)
 		st.Appliance = true
 		st.Disks[0].Kind = kind
-		expectPage(t, newSite(t, &fake{status: st}), "/groups/g0/migration", "Start migration", want)
+		expectPage(t, newSite(t, &fake{status: st}), "/groups/g0/migration", want, "Start migration")
 	}
 }
 
