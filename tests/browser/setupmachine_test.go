@@ -116,6 +116,9 @@ func (m *setupMachine) run(ctx context.Context, args []string) error {
 }
 
 func (m *setupMachine) systemctl(ctx context.Context, verb, unit string) (err error) {
+	if !strings.HasPrefix(unit, "weir-") {
+		return nil
+	}
 	running := m.daemons[unit]
 	if running != nil && (verb == "stop" || verb == "restart") {
 		err = running.Stop()

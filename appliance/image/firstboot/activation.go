@@ -25,8 +25,8 @@ type Activation struct {
 	WebDir      string // has the certificate of the set-up page, which new roles take over
 	ReleasePort func() // closes the listener of the set-up page, whose port a role needs
 
-	temporary     []api.NetworkCard // with the addresses that Plan has added
-	networkBefore Settings
+	temporary []api.NetworkCard // with the addresses that were added by hand
+	before    networkState
 }
 
 // State returns the facts from which a client composes its request.
@@ -55,10 +55,10 @@ func (a *Activation) Apply(ctx context.Context, p *Plan) (api.SetupResult, error
 	if m.UnconfiguredReason() == "" {
 		return api.SetupResult{}, ErrIsSetUp
 	}
-	a.networkBefore = *m.networkSettings()
+	a.before = networkState{settings: *m.networkSettings(), cards: m.Cards(), temporary: a.temporary}
 	result, err := a.apply(ctx, p)
 	if err != nil {
-		err = errors.Join(err, m.stopRoles(ctx, Roles...), m.removeRoleConfigs(), m.writeNetwork(&a.networkBefore))
+		err = errors.Join(err, m.stopRoles(ctx, Roles...), m.removeRoleConfigs(), a.restoreNetwork(ctx))
 		m.setLastError(err)
 		return api.SetupResult{}, err
 	}
@@ -85,6 +85,9 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 		return result, err
 	}
 	if err := cmp.Or((durable.Files{}).MkdirAll(m.standbyDir()), m.Own(m.standbyDir())); err != nil {
+		return result, err
+	}
+	if err := a.switchAddresses(ctx, p); err != nil {
 		return result, err
 	}
 	result.Hostname = s.Hostname

@@ -221,7 +221,7 @@ func (m *Machine) reloadNetwork(ctx context.Context, from, to *Settings) error {
 			err = errors.Join(err, m.Run(ctx, "ip", "link", "set", "dev", card.Name, "mtu", strconv.Itoa(mtuDefault)))
 		}
 		if before.Address != "" && after.Address == "" { // a node chooses its address when it starts
-			_ = m.Run(ctx, "/lib/systemd/systemd-networkd-wait-online", "--ipv4", "--timeout=20", "-i", card.Name) // there may be no DHCP
+			m.awaitCard(ctx, card.Name)
 		}
 	}
 	return err

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/strict"
 	"github.com/weirstor/weir/appliance/setup/service"
+	"github.com/weirstor/weir/raftstore/enroll"
 )
 
 const savedPath = "var/lib/weir/" + settingsPath
@@ -204,5 +205,40 @@ func TestChosenDisk(t *testing.T) {
 	}
 	if disks := b.Disks(); b.formatted() != 1 || disks[0].Reason != "" || !disks[1].Mounted {
 		t.Errorf("disks %+v, ran %q", disks, b.ran)
+	}
+}
+
+// A set-up joins from its final address, keeps the client's address meanwhile, and has both again after a failure.
+func TestSetupSwitchesAddressFirst(t *testing.T) {
+	b := runningNode(t)
+	b.Run = func(_ context.Context, args ...string) error {
+		if command := strings.Join(args, " "); args[0] == "ip" || command == "systemctl start systemd-networkd.service" {
+			b.ran = append(b.ran, command)
+		}
+		return nil
+	}
+	must(t, b.Reopen(t.Context()))
+	b.ran = nil
+	a := &Activation{Machine: b.Machine, Join: func(context.Context, string, string, string, []string) error {
+		b.ran = append(b.ran, "join")
+		return errCut
+	}}
+	token, err := enroll.NewToken("gateway", nil, []string{"p1.example:8481"})
+	must(t, err)
+	in := api.SetupRequest{Role: api.ApplianceGateway, Password: "correct horse 7", JoinToken: token.String(), Cards: twoCards[1:],
+		DataDisk: b.Disks()[1].ID}
+	p, err := a.Plan(t.Context(), in, Origin{LocalIP: "10.0.0.99"})
+	must(t, err)
+	if _, err := a.Apply(t.Context(), p); !errors.Is(err, errCut) {
+		t.Fatal(err)
+	}
+	const (
+		addNew = "ip address replace 10.0.0.5/24 dev eth0"
+		flush  = "ip address flush dev eth0 scope global"
+		start  = "systemctl start systemd-networkd.service"
+	)
+	want := []string{addNew, flush, start, "ip address replace 10.0.0.99/32 dev eth0", "join", flush, start, addNew}
+	if !slices.Equal(b.ran, want) || exists(b.Root, "etc/systemd/network/09-weir-525400000000.network") {
+		t.Errorf("ran %q", b.ran)
 	}
 }

@@ -72,7 +72,7 @@ func (a *Activation) Plan(ctx context.Context, in api.SetupRequest, origin Origi
 	if err != nil {
 		return nil, err
 	}
-	if !m.canReach(p.Cards, origin.RemoteIP) { // the route from DHCP would hide this until the set-up has ended
+	if !m.canReach(p.Cards, origin.RemoteIP) { // the route from DHCP would hide this while the new address is tried
 		return nil, refuse("cards", "without a router, the appliance could not respond to your address %s", origin.RemoteIP)
 	}
 	p.Address, err = a.nextAddress(p.Cards, origin.LocalIP)

@@ -2,14 +2,15 @@ package firstboot
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 )
 
-// temporaryMetric ranks a temporary default route below those of systemd-networkd.
-const temporaryMetric = "4096"
+const networkd = "systemd-networkd"
 
 // nextAddress returns the address that takes the place of ip when cards come into effect.
 func (a *Activation) nextAddress(cards []api.NetworkCard, ip string) (string, error) {
@@ -47,23 +48,83 @@ func (a *Activation) addAddresses(ctx context.Context, cards []api.NetworkCard, 
 	m := a.Machine
 	a.removeAddresses(ctx, inUse)
 	for _, card := range cards {
-		if card.Address == "" {
+		if card.Address == "" || slices.Contains(m.Addresses(card.Name), staticIP(card)) {
 			continue
 		}
-		if !slices.Contains(m.Addresses(card.Name), staticIP(card)) {
-			if err := m.Run(ctx, "ip", "address", "replace", card.Address, "dev", card.Name); err != nil {
-				return refuse("cards", "network card %s: %w", card.Name, err)
-			}
-			a.temporary = append(a.temporary, card)
-		}
-		if card.Gateway != "" { // only a join needs the route, and reports if it cannot reach the cluster
-			_ = m.Run(ctx, "ip", "route", "replace", "default", "via", card.Gateway, "dev", card.Name, "metric", temporaryMetric)
+		if err := a.addAddress(ctx, card); err != nil {
+			return refuse("cards", "network card %s: %w", card.Name, err)
 		}
 	}
 	return nil
 }
 
-// removeAddresses removes the addresses that addAddresses has added, except keep and those that have become permanent.
+func (a *Activation) addAddress(ctx context.Context, card api.NetworkCard) error {
+	a.temporary = append(a.temporary, card)
+	return a.Machine.Run(ctx, "ip", "address", "replace", card.Address, "dev", card.Name)
+}
+
+// switchAddresses puts the written network files into effect before the roles start, so that their connections do not come from an
+// address that ends with the set-up. The client's address stays until Finish, but without a network, so that no route selects it.
+func (a *Activation) switchAddresses(ctx context.Context, p *Plan) error {
+	var kept []api.NetworkCard
+	for _, card := range a.before.cards {
+		hasTemporary := configurationOf(card, a.temporary).Address != ""
+		if !hasTemporary && configurationOf(card, p.Cards).Address == card.Address {
+			continue
+		}
+		a.before.switched = append(a.before.switched, card.Name)
+		if ip, _ := netip.ParseAddr(p.origin.LocalIP); p.Moves() && slices.Contains(card.Current, ip.String()) {
+			card.Address = netip.PrefixFrom(ip, ip.BitLen()).String()
+			kept = append(kept, card)
+		}
+	}
+	return a.resetCards(ctx, a.before.switched, kept)
+}
+
+// networkState is the network before an attempt.
+type networkState struct {
+	settings         Settings
+	cards, temporary []api.NetworkCard
+	switched         []string // the cards whose addresses the attempt has replaced
+}
+
+// restoreNetwork undoes a failed attempt. The client may be at the old or the new address.
+func (a *Activation) restoreNetwork(ctx context.Context) error {
+	return errors.Join(a.Machine.writeNetwork(&a.before.settings), a.resetCards(ctx, a.before.switched, a.before.temporary))
+}
+
+// resetCards configures cards from scratch, and then adds temporary addresses. TCP connections survive if their address returns.
+// A reload is not enough: systemd-networkd 252 can hang and fail if it has to take over an address that was added by hand.
+func (a *Activation) resetCards(ctx context.Context, names []string, temporary []api.NetworkCard) error {
+	if len(names) == 0 {
+		return nil
+	}
+	m := a.Machine
+	err := m.Run(ctx, "systemctl", "stop", networkd+".socket", networkd+".service")
+	for _, name := range names {
+		err = errors.Join(err, m.Run(ctx, "ip", "address", "flush", "dev", name, "scope", "global"))
+	}
+	_ = m.Run(ctx, "systemctl", "reset-failed", networkd+".service") // several attempts could reach the unit's start limit
+	err = errors.Join(err, m.Run(ctx, "systemctl", "start", networkd+".service"))
+	for _, name := range names {
+		m.awaitCard(ctx, name)
+	}
+	a.temporary = nil
+	for _, card := range temporary {
+		err = errors.Join(err, a.addAddress(ctx, card))
+	}
+	return err
+}
+
+// awaitCard waits a limited time for a card's address and routes. The card may have no link or no DHCP server.
+func (m *Machine) awaitCard(ctx context.Context, name string) {
+	for end := time.Now().Add(m.Wait); len(m.Addresses(name)) == 0 && time.Now().Before(end); {
+		time.Sleep(poll) // until then, networkd may still report its previous state
+	}
+	_ = m.Run(ctx, "/lib/systemd/systemd-networkd-wait-online", "--timeout=20", "-i", name+":routable")
+}
+
+// removeAddresses removes the addresses that addAddress has added, except keep and those that have become permanent.
 func (a *Activation) removeAddresses(ctx context.Context, keep string) {
 	configured := a.Machine.Cards()
 	a.temporary = slices.DeleteFunc(a.temporary, func(card api.NetworkCard) bool {
@@ -77,9 +138,9 @@ func (a *Activation) removeAddresses(ctx context.Context, keep string) {
 	})
 }
 
-// Finish puts the saved network configuration into effect. Call it once the client has the result, because it can end the connection.
+// Finish removes the client's former address, and applies the remaining network settings. Call it once the client has the result.
 func (a *Activation) Finish(ctx context.Context) error {
 	m := a.Machine
 	a.removeAddresses(ctx, "")
-	return m.reloadNetwork(ctx, &a.networkBefore, m.networkSettings())
+	return m.reloadNetwork(ctx, &a.before.settings, m.networkSettings())
 }
