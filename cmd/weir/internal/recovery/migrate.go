@@ -28,8 +28,7 @@ func MigrateCommand() *cobra.Command {
 			"            last ones, compares the state hashes of both sides, fences the source, releases the disks, and runs\n" +
 			"            the hook start. After --instant, the machine starts on a clone, which fills its disks in the background\n" +
 			"  abort     cancels the migration; the standby disks are still updated\n" +
-			"  close     after the cutover, ends the alert that nothing protects the machines\n" +
-			"  failback  brings the group back from another gateway that has continued with it\n\n" +
+			"  close     after the cutover, ends the alert that nothing protects the machines\n\n" +
 			"The hooks quiesce, resume and start are programs in DATA/hooks on the gateway, or in DATA/hooks/groups/GROUP for groups\n" +
 			"other than main. If a cutover fails or is interrupted before the source is fenced, it is rolled back and the source\n" +
 			"keeps running. After that point, repeat the command to finish it.",
