@@ -117,7 +117,7 @@ func TestRolesAndEmptyStates(t *testing.T) {
 	f.change(func(st *api.Status) {
 		*st = api.Status{Role: api.RoleProvider, Health: st.Health, Addresses: api.Addresses{Provider: "p1:7000"}}
 	})
-	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "weir gateway --data DIR") {
+	if body := get(t, site, "/").Body.String(); !strings.Contains(body, "It joins with a token") {
 		t.Error("an empty provider does not say how a gateway joins")
 	}
 	f.change(func(st *api.Status) {
@@ -167,7 +167,7 @@ func TestAssets(t *testing.T) {
 
 // Templates are parsed on first use, so a daemon starts even if one is broken.
 func TestAllTemplatesParse(t *testing.T) {
-	s := &Site{}
+	s := &Site{opt: Options{Source: new(fake)}}
 	for _, p := range append(s.allPages(), &page{file: "problem.html"}) {
 		if _, err := s.parseOnce(p.file)(); err != nil {
 			t.Error(err)

@@ -1,6 +1,7 @@
 package adminport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/config"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/appliance/internal/targetname"
 	"github.com/weirstor/weir/intercept/durable"
 )
 
@@ -131,31 +133,12 @@ func (s *Port) pageHost(a net.Addr, hosts []string) string {
 	h, err := os.Hostname()
 	if len(hosts) > 0 {
 		h = hosts[0]
-	} else if ip := s.applianceAddress(); ip != "" {
-		h = ip
+	} else if s.proc.OnAppliance() {
+		h = cmp.Or(targetname.OwnAddress(), h)
 	} else if err != nil {
 		h = "localhost"
 	}
 	return net.JoinHostPort(strings.ToLower(h), strconv.Itoa(t.Port))
-}
-
-// applianceAddress returns an address of an appliance's first card that has one, preferring IPv4. It returns "" on other computers.
-func (s *Port) applianceAddress() (found string) {
-	if !s.proc.OnAppliance() {
-		return ""
-	}
-	all, _ := net.InterfaceAddrs() // after an error, the caller uses the name
-	for _, a := range all {
-		n, ok := a.(*net.IPNet)
-		switch {
-		case !ok || !n.IP.IsGlobalUnicast():
-		case n.IP.To4() != nil:
-			return n.IP.String()
-		case found == "":
-			found = n.IP.String()
-		}
-	}
-	return found
 }
 
 // followAddress keeps the published URL of the console current, because an appliance's network changes without a restart.

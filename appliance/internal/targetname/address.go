@@ -16,7 +16,7 @@ func ForHosts(at api.Addresses, host string) api.Addresses {
 			continue
 		}
 		if host == "" {
-			host = ownAddress()
+			host = OwnAddress()
 		}
 		if host != "" {
 			*listener = net.JoinHostPort(host, port)
@@ -25,8 +25,8 @@ func ForHosts(at api.Addresses, host string) api.Addresses {
 	return at
 }
 
-// ownAddress returns the address of the default route, or else any address that others can reach, or "".
-func ownAddress() string {
+// OwnAddress returns the address of the default route, or else any address that others can reach, or "".
+func OwnAddress() string {
 	if own := config.OwnAddress(); own != "" {
 		return own
 	}
