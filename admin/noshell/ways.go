@@ -37,6 +37,7 @@ var buttons = map[string]Way{
 	"weir failback":           {"“Fail back” on the page Fail over of the standby site", ""},
 	"weir failover":           {"“Fail over” in the console of a node", ""},
 	"weir group quota":        {"“Set the quota” in the settings of the group", "/groups"},
+	"weir group show":         {"The group's page under Storage", ""},
 	"weir job cancel":         {"The page Jobs", "/jobs"},
 	"weir job list":           {"The page Jobs", "/jobs"},
 	"weir machine list":       {"The page Machines", "/machines"},
