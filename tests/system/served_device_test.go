@@ -38,7 +38,7 @@ func TestFailbackKeepsABlockDevice(t *testing.T) {
 	awaitSuccess(t, s.gateway, "disk", "add", "v", "block", device.Name(), "--policy", "erase")
 	write(s.gateway, "0 1M")
 
-	weir(t, ctx, s.provider, "failover", "gw1/main", "--serve", "--gateway", "gw2", "--force")
+	awaitSuccess(t, s.provider, "failover", "gw1/main", "--serve", "--gateway", "gw2", "--force")
 	write(standby, "1M 1M")
 	weir(t, ctx, standby, "verify", "v")
 	awaitSuccess(t, s.provider, "failback", "v")

@@ -192,8 +192,9 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 	defer hangUp()
 	remote := replicate.NewRemote(client)
 	remote.Ballot = r.proc.HeldBallot
+	taking := takingRemote{remote, &r.taken, f.Holder}
 	opt := replicate.RestoreOptions{
-		Group: f.From, Provider: takingRemote{remote, &r.taken, f.Holder}, Content: remote,
+		Group: f.From, Provider: taking, Content: remote,
 		Gateway: r.home.Shared.GatewayID, GatewayName: r.proc.CertName, Cluster: f.Cluster, Dir: dir, Intercept: r.home.PathOptions(),
 		NamesInUse: r.home.Shared.Owner.NamesInUse(r.home), TrustImages: f.TrustDisks, CheckSpace: spaceCheck(r.home), Force: f.Force,
 		Report: func(step string, done, total int64) {
@@ -205,6 +206,7 @@ func (r *restorer) restore(ctx context.Context) (done string, err error) {
 		if opt.Images, err = InspectImages(f.Disks, nil, f.TrustDisks); err != nil {
 			return "", err
 		}
+		opt.Provider = fittingRemote{taking, f.Disks}
 		point, err := replicate.Continue(ctx, opt, f.Disks)
 		if err != nil {
 			return "", err
