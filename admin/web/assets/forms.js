@@ -223,6 +223,9 @@
 
   async function submit(form) {
     const [method, address] = form.dataset.call.split(" ");
+    // A live update may replace the form, so data-errors can name a lasting place for the errors that concern no field.
+    const errors = document.getElementById(form.closest("[data-errors]")?.dataset.errors);
+    errors?.replaceChildren();
     const buttons = [...form.querySelectorAll("button")];
     for (const b of buttons) b.setAttribute("aria-disabled", "true");
     form.dataset.running = "";
@@ -235,7 +238,8 @@
       const answer = await call(method, fill(address, form) + query, empty ? undefined : body, onProgress, form.dataset.job !== undefined);
       after(form, answer);
     } catch (e) {
-      refuse(form, e);
+      if (errors) form.querySelector(".outcome")?.remove();
+      refuse(errors && !e.field ? errors : form, e);
     } finally {
       delete form.dataset.running;
       for (const b of buttons) b.removeAttribute("aria-disabled");

@@ -77,7 +77,11 @@ await scenario(async () => {
 
   await step("cut over", page, async () => {
     await follow("Migrate");
+    await page.route("**/api/v1/groups/web/migration", (route) => route.abort(), { times: 1 });
     await press("Start migration");
+    await sees(page, "#act-error", "unreachable");
+    await press("Start migration");
+    await page.locator("#act-error [role=alert]").waitFor({ state: "detached" });
     await page.locator("#cut").fill("web");
     await press("Cut over");
     await sees(page, "#act", "Weir has detached the disks");
