@@ -58,7 +58,7 @@ func (f *fake) Start(_ context.Context, roles []string) error {
 }
 func (f *fake) Env() (slots.Env, error) { return f.env, nil }
 func (f *fake) Running() string         { return "1" }
-func (f *fake) OnTrial() bool           { return false }
+func (f *fake) OnTrial() bool           { return true }
 func (f *fake) Install(_ context.Context, _ io.Reader, agreed slots.Overrides) (slots.Manifest, error) {
 	did, err := "install", f.fail
 	if agreed.Unsigned {
@@ -184,4 +184,13 @@ func TestScreen(t *testing.T) {
 			t.Errorf("%d rows do not fit:\n%s", len(rows), screens[1])
 		}
 	})
+}
+
+func TestConfirmedVersionIsNotOnTrial(t *testing.T) {
+	for current, want := range map[string]bool{"0": true, "1": false} {
+		c := &Console{Versions: &fake{env: slots.Env{Current: current}}}
+		if page := c.page(firstboot.Status{}); strings.Contains(page, "on trial") != want || strings.Contains(page, "link") {
+			t.Errorf("current version %s:\n%s", current, page)
+		}
+	}
 }

@@ -61,11 +61,11 @@ func (c *Console) page(s firstboot.Status) string {
 	var b strings.Builder
 	line := func(rows int, text string) { b.WriteString(wrap(text, rows)) }
 	b.WriteString("Weir appliance " + c.Versions.Running())
-	if c.Versions.OnTrial() {
+	versions, _ := c.Versions.Env() // a rollback reports the error
+	if c.Versions.OnTrial() && versions.Current != c.Versions.Running() { // a confirmed version is the current one
 		b.WriteString(", on trial")
 	}
 	b.WriteString("\n")
-	versions, _ := c.Versions.Env() // a rollback reports the error
 	if versions.Previous != "" {
 		line(1, "previous version: "+versions.Previous)
 	}
@@ -82,6 +82,8 @@ func (c *Console) page(s firstboot.Status) string {
 	case s.Configured:
 	case s.HasSettings:
 		line(2, "the services are stopped for a new set-up; to cancel it, type r")
+	case len(s.SetupLinks) == 0:
+		line(1, "not set up yet")
 	default:
 		line(1, "not set up yet; open this link in a browser")
 	}
