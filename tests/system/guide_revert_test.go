@@ -43,7 +43,7 @@ func TestGuideRevert(t *testing.T) {
 	waitDisks(t, ctx, d, "web")
 
 	page.Replace("@14:00", "@"+good.Format(time.DateTime))
-	page.Replace("--at 14:00", "--at "+good.Format(time.RFC3339))
+	page.Replace("--at 14:00", "--at "+good.Format(time.RFC3339Nano))
 	page.Replace("4711", regexp.MustCompile(`\d+`).FindString(page.Run("--dry-run")))
 	page.Aside("gw$ weir snapshot ls web@4711 /project", 0, "…", "… plan.txt")
 	page.Aside("gw$ weir snapshot get web@4711 /project/plan.txt --out plan.txt", 0, "…")
