@@ -112,6 +112,7 @@ test-vm: build next-clients image ## test dm-multipath, power failures, the appl
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
 		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI|ProtectServerUnderFaults' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
+	WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 120m ./tests/image -image=$(abspath $(IMAGE))
 
 bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the link; needs root
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \

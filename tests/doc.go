@@ -12,6 +12,7 @@
 //	follow/     moves a protected VM between two hosts, and checks that its protection follows
 //	initramfs/  prepares a server with the real initramfs-tools and dracut, in a chroot
 //	browser/    checks the web pages in Chromium
+//	image/      uses the appliance in VMs with only its screen and a browser
 //	bench/      measures Weir beside other servers; `make bench` runs it
 //	harness/    starts and stops the real binary, and builds test networks
 //	guest/      boots a Debian kernel with a small initramfs in QEMU

@@ -114,6 +114,7 @@ func TestApplianceOVA(t *testing.T) {
 	}
 	address := testenv.Address(t)
 	args := slices.Concat(m.bareQEMU(), networkCard("vmxnet3", 0, address), []string{"-bios", "/usr/share/ovmf/OVMF.fd", "-device", "ahci,id=sata"})
+	args = append(args, "-smp", "2")
 	for i, name := range []string{"weir", "data"} {
 		args = append(args, "-drive", fmt.Sprintf("if=none,id=%s,format=vmdk,snapshot=on,file=%s/%[1]s.vmdk", name, m.dir),
 			"-device", fmt.Sprintf("ide-hd,bus=sata.%d,bootindex=%[1]d,drive=%s", i, name))

@@ -34,6 +34,7 @@ type machine struct {
 	reboots bool          // may reboot itself; otherwise a reboot powers it off
 	late    time.Duration // how far its clock is behind at power-on
 	disks   []string      // read-only raw disks in addition to the data and seed disks
+	seeds   int           // the number of seeds created so far
 	cmds    []*exec.Cmd
 }
 
@@ -76,7 +77,9 @@ func newMachine(t *testing.T, image string, ports map[int]string) *machine {
 // seed creates the disk that holds the appliance's configuration.
 func (m *machine) seed(t *testing.T, ctx context.Context, user string) {
 	t.Helper()
-	for name, content := range map[string]string{"user-data": user, "meta-data": "instance-id: test\nlocal-hostname: weir-test\n"} {
+	m.seeds++
+	meta := fmt.Sprintf("instance-id: test%d\nlocal-hostname: weir-test\n", m.seeds)
+	for name, content := range map[string]string{"user-data": user, "meta-data": meta} {
 		if err := os.WriteFile(filepath.Join(m.dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +106,8 @@ func (m *machine) boot(t *testing.T, ctx context.Context) {
 	if m.tap != "" {
 		network, card = "tap,id=n,script=no,downscript=no,ifname="+m.tap, card+",mac="+m.mac
 	}
-	args := []string{"-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "1024", "-nodefaults", "-display", "none",
+	// One plain processor is the fastest to emulate. TestApplianceOVA has two, with all extensions.
+	args := []string{"-accel", "tcg", "-cpu", "qemu64,+popcnt,+rdrand", "-m", "1024", "-nodefaults", "-display", "none",
 		"-chardev", "socket,id=s,server=on,wait=off,path=" + filepath.Join(m.dir, "serial.sock") + ",logfile=" + filepath.Join(m.dir, "console"),
 		"-serial", "chardev:s", "-serial", "file:" + filepath.Join(m.dir, "second"), "-device", "virtio-rng-pci",
 		"-drive", "file=" + system + ",if=virtio,format=qcow2", "-drive", "file=nbd+unix:///?socket=" + socket + ",if=virtio,format=raw",
@@ -188,7 +192,8 @@ func waits(t *testing.T, ctx context.Context, what string, try func() error) {
 }
 
 // TestAppliance boots the image with a seed and BIOS, cuts the power during a stamped workload, and boots again with UEFI and no seed. The
-// volume must hold a prefix of the writes that includes all flushed ones, and accept new writes.
+// volume must hold a prefix of the writes that includes all flushed ones, and accept new writes. A later seed whose role
+// cannot start must not stop it.
 func TestAppliance(t *testing.T) {
 	image := applianceImage(t)
 	rng := newRand(t)
@@ -229,6 +234,13 @@ func TestAppliance(t *testing.T) {
 	if err := errors.Join(c.WriteAt(pattern(9, 4096), 0, true), c.Close()); err != nil {
 		t.Errorf("the volume does not accept writes after the power cut: %v", err)
 	}
+
+	m.cut()
+	m.uefi = false
+	m.seed(t, ctx, "weir:\n  roles:\n    gateway: {certs: /missing, providers: [\"127.0.0.1:8481\"]}\n")
+	m.boot(t, ctx)
+	m.says(t, ctx, 0, `last error: (?s:.*)previous\s+settings`)
+	m.takesWrite(t, frontend)
 }
 
 // cutWithin cuts the power while a workload is running.

@@ -1,19 +1,16 @@
 package system
 
 import (
-	"archive/tar"
 	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -21,6 +18,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/appliance/image/slots"
+	"github.com/weirstor/weir/tests/harness/updatetest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -106,68 +104,6 @@ func posts(t *testing.T, ctx context.Context, address, token, print, body string
 	return resp.StatusCode, string(text)
 }
 
-// updateOf copies the built update file with a new version, replacing the parts in other. If key names a file, it signs the update.
-func updateOf(t *testing.T, image, version, key string, other map[string][]byte) string {
-	t.Helper()
-	f, err := os.Open(filepath.Join(filepath.Dir(image), "weir.update"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = f.Close() }()
-	r := tar.NewReader(f)
-	var m slots.Manifest
-	files, names := map[string][]byte{}, []string{}
-	for h, err := r.Next(); err == nil; h, err = r.Next() {
-		b, err := io.ReadAll(r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if h.Name == slots.ManifestName {
-			if err := json.Unmarshal(b, &m); err != nil {
-				t.Fatal(err)
-			}
-			continue
-		}
-		if x, found := other[h.Name]; found {
-			b = x
-		} else if h.Name == "entry.cfg" {
-			b = bytes.ReplaceAll(b, []byte(m.Version), []byte(version))
-		}
-		sum := sha256.Sum256(b)
-		files[h.Name], m.Files[h.Name] = b, slots.Part{Bytes: int64(len(b)), SHA256: hex.EncodeToString(sum[:])}
-		names = append(names, h.Name)
-	}
-	m.Version, m.Signature = version, nil
-	manifest, err := json.Marshal(m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files[slots.ManifestName] = manifest
-	path := filepath.Join(t.TempDir(), "update")
-	out, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := tar.NewWriter(out)
-	for _, name := range append([]string{slots.ManifestName}, names...) {
-		if err := w.WriteHeader(&tar.Header{Name: name, Size: int64(len(files[name])), Mode: 0o644, Format: tar.FormatUSTAR}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.Write(files[name]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := errors.Join(w.Close(), out.Close()); err != nil {
-		t.Fatal(err)
-	}
-	if key != "" {
-		if _, err := slots.Sign(path, key); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return path
-}
-
 // TestApplianceByHand sets up an appliance with a browser's requests, installs a signed update from an attached disk, and rolls back. It
 // then forces an unsigned, older update that does not start. Each time, the appliance must come up unaided with its settings and data.
 func TestApplianceByHand(t *testing.T) {
@@ -180,10 +116,10 @@ func TestApplianceByHand(t *testing.T) {
 	}
 	frontend, page := testenv.Address(t), testenv.Address(t)
 	m := newMachine(t, image, map[int]string{10809: frontend, 8480: page})
-	m.keeps, m.reboots, m.disks = true, true, []string{updateOf(t, image, "9.0.1", key, nil)}
+	m.keeps, m.reboots, m.disks = true, true, []string{updatetest.Relabel(t, filepath.Dir(image), "9.0.1", key, nil)}
 	m.boot(t, ctx)
-	link := m.says(t, ctx, 0, `set up at https://[0-9.]+:8480/\?token=([A-Z2-7]+)`)
-	print := m.says(t, ctx, 0, `certificate SHA-256 ([0-9a-f]{64})`)[1]
+	link := m.says(t, ctx, 0, `set up at https://[0-9.]+:8480/\?token=([A-Z2-9]+)`)
+	print := m.says(t, ctx, 0, `certificate SHA-256\s+([0-9a-f]{64})`)[1]
 	own := m.says(t, ctx, 0, `Weir appliance ([0-9.]+)`)[1]
 	settings := "hostname: by-hand\nweir:\n  update_keys: [\"" + public.String() + "\"]\n  roles:\n    up: {nbd: \"0.0.0.0:10809\", admin: \"0.0.0.0:8480\", volumes: [{name: v, size: 32M}]}\n"
 	if code, text := posts(t, ctx, page, "guess", print, settings); code != http.StatusUnauthorized {
@@ -216,7 +152,7 @@ func TestApplianceByHand(t *testing.T) {
 	t.Logf("back at version %s", own)
 
 	m.cut()
-	m.disks = []string{updateOf(t, image, "9.0.0", "", map[string][]byte{"root.squashfs": make([]byte, 1<<20)})}
+	m.disks = []string{updatetest.Relabel(t, filepath.Dir(image), "9.0.0", "", map[string][]byte{"root.squashfs": make([]byte, 1<<20)})}
 	m.boot(t, ctx)
 	m.holds(t, ctx, frontend, want)
 	m.types(t, ctx, "u", "to install it anyway: |no")

@@ -57,7 +57,7 @@ func TestApplianceInside(t *testing.T) {
 	})
 	m := newMachine(t, raw, nil)
 	m.boot(t, ctx)
-	m.says(t, ctx, 0, `not set up: .*\r?\n[^$]*weir> `)
+	m.says(t, ctx, 0, `not set up yet.*\r?\n[^$]*weir> `)
 	m.types(t, ctx, "s", `\[yes/no\] |yes`, "Name of this machine: |typed", "empty for DHCP: |")
 	m.says(t, ctx, 0, "set up as up")
 	m.says(t, ctx, 0, "is ready, data in")
