@@ -61,7 +61,7 @@ func (c *Console) page(s firstboot.Status) string {
 	var b strings.Builder
 	line := func(rows int, text string) { b.WriteString(wrap(text, rows)) }
 	b.WriteString("Weir appliance " + c.Versions.Running())
-	versions, _ := c.Versions.Env() // a rollback reports the error
+	versions, _ := c.Versions.Env()                                       // a rollback reports the error
 	if c.Versions.OnTrial() && versions.Current != c.Versions.Running() { // a confirmed version is the current one
 		b.WriteString(", on trial")
 	}
