@@ -22,7 +22,7 @@ var (
 )
 
 // patience bounds each wait. An emulated boot can take minutes on a busy machine.
-const patience = 8 * time.Minute
+const patience = 15 * time.Minute
 
 // site is an isolated network with a DHCP server, but without a router, a name server or a time server.
 type site struct {
