@@ -200,7 +200,7 @@ const tasks = {
     await fill("MTU", "9000");
     await press("Save network");
     await sees(page, "#health", "has succeeded");
-    await fill("Settings of up", await page.getByLabel("Settings of up").inputValue() + "admin_tls_cert: /absent\nadmin_tls_key: /absent\n");
+    await fill("Settings of up", "admin: 0.0.0.0:8480\nadmin_tls_cert: /absent\nadmin_tls_key: /absent\n");
     await press("Save and restart up");
     await awaitRestart();
     await logIn();
