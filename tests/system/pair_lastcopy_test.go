@@ -27,6 +27,21 @@ func (r *pairRig) killBoth() {
 	r.a.kill()
 }
 
+// drainLog writes p to the start of v until an overflow has freed most of the log. A gateway whose log is half full does not wait for its
+// partner's copy of a damaged block.
+func (r *pairRig) drainLog(p []byte) {
+	primary, _ := r.paired()
+	gateway, err := primary.client()
+	r.must(err)
+	defer gateway.Close()
+	testenv.Until(r.t, "most of the log is free", func() bool {
+		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(p, 0, true) })
+		st, err := gateway.Status(r.ctx)
+		g, _ := st.Group(api.DefaultGroup)
+		return err == nil && g.Log.UsedBytes < g.Log.BudgetBytes*2/5
+	})
+}
+
 // checkVolume fails at once if the volume v returns an error or other content.
 func (r *pairRig) checkVolume(want []byte) {
 	r.t.Helper()
@@ -218,6 +233,7 @@ func TestPairRepairsFromThePartner(t *testing.T) {
 	for range 10 { // pushes the rest of the volume out of the log
 		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(want[:4<<20], 0, true) })
 	}
+	r.drainLog(want[:512<<10])
 	copy(want, "only in the log")
 	for _, off := range []int64{0, 8192} {
 		r.withVolume(func(c *nbd.Client) error { return c.WriteAt(want[off:][:4096], off, true) })
