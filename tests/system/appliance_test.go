@@ -113,7 +113,7 @@ func (m *machine) boot(t *testing.T, ctx context.Context) {
 		"-drive", "file=" + system + ",if=virtio,format=qcow2", "-drive", "file=nbd+unix:///?socket=" + socket + ",if=virtio,format=raw",
 		"-netdev", network, "-device", card}
 	if _, err := os.Stat(filepath.Join(m.dir, "seed")); err == nil {
-		args = append(args, "-drive", "file="+filepath.Join(m.dir, "seed")+",if=virtio,format=raw")
+		args = append(args, "-drive", "file="+filepath.Join(m.dir, "seed")+",if=virtio,format=raw,readonly=on")
 	}
 	for _, d := range m.disks {
 		args = append(args, "-drive", "file="+d+",if=virtio,format=raw,readonly=on")
@@ -239,7 +239,7 @@ func TestAppliance(t *testing.T) {
 	m.uefi = false
 	m.seed(t, ctx, "weir:\n  roles:\n    gateway: {certs: /missing, providers: [\"127.0.0.1:8481\"]}\n")
 	m.boot(t, ctx)
-	m.says(t, ctx, 0, `last error: (?s:.*)previous\s+settings`)
+	m.says(t, ctx, 0, `last error: (?s:.*)/missing`)
 	m.takesWrite(t, frontend)
 }
 
