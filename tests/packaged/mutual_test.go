@@ -14,7 +14,7 @@ func TestSitesProtectEachOther(t *testing.T) {
 	b.run("weir setup source --console "+joinToken.FindString(first), "https://10.1.0.2:8480/")
 	second := b.run("weir setup standby --console=dr.example", "https://dr.example:8479/", "https://dr.example:8478/")
 	last := a.run("weir setup source --console "+joinToken.FindString(second), "https://10.2.0.2:8478/")
-	a.expectPorts("*:8478", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
+	a.expectPorts("*:3260", "*:8478", "*:8481", "127.0.0.1:8479", "127.0.0.1:8480")
 
 	a.run(regexp.MustCompile(`weir user add .*`).FindString(last)+" <<<'a long password'", "admin is admin")
 	token := regexp.MustCompile(`weir_\S+`).FindString(a.run("weir token create laptop --role viewer --data /var/lib/weir/source"))
