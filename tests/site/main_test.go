@@ -21,6 +21,7 @@ var (
 	trips     = flag.Int("round-trips", -1, "number of round trips; by default one of each kind, or 2 with -short")
 	sanTrips  = flag.Int("volume-trips", -1, "number of round trips of attached volumes; by default one of each kind, or 1 with -short")
 	accidents = flag.Int("accidents", -1, "number of random accidents; by default 20, or none with -short")
+	repeats   = flag.Int("scenarios", -1, "number of runs of each scenario; by default 1, or none with -short")
 	vmCount   = flag.Int("vms", 2, "number of VMs with which each sequence begins")
 	patience  = flag.Duration("patience", testenv.WaitLimit, "time limit of each command and each wait")
 	only      = flag.String("only", "", "regular expression for the names of the operations to apply")
@@ -58,6 +59,9 @@ func restartIn(namespace, script, name string) {
 	}
 	log.Fatal(err)
 }
+
+// scenarios are the situations that need a site of their own, by the name of their subtest. Each is registered by its file.
+var scenarios = map[string]func(*testing.T, *lab){}
 
 // totals counts the work of all sequences.
 type totals struct{ roundTrips, volumeTrips, restores, operations, kills, states, points, pauses, reasons int }
@@ -97,6 +101,11 @@ func TestChangingSite(t *testing.T) {
 	}
 	if n := amount(accidents, 0, 20); n > 0 {
 		t.Run("accidents", func(t *testing.T) { newStory(t, l).haveAccidents(n) })
+	}
+	for range amount(repeats, 0, 1) {
+		for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+			t.Run(name, func(t *testing.T) { scenarios[name](t, l) })
+		}
 	}
 	t.Logf("changing site: %+v", l.totals)
 	l.first.logErrors(t)
