@@ -10,8 +10,9 @@ import (
 type Table struct {
 	Types      []string // of the partitions: a GUID in upper case, or an MBR type such as 0x83
 	GPT        bool
-	SectorSize int  // bytes; 0 if there is no table
-	BootCode   bool // the first sector has code for the BIOS
+	SectorSize int   // bytes; 0 if there is no table
+	BootCode   bool  // the first sector has code for the BIOS
+	End        int64 // the offset after the last partition, or after a GPT's backup header
 }
 
 // ReadTable reads the partition table of a disk of the given size. A disk without one gives no error.
@@ -32,6 +33,16 @@ func ReadTable(r fs.View, size int64) (t Table, err error) {
 	t.GPT = name == "gpt"
 	for _, p := range parts {
 		t.Types = append(t.Types, p.kind)
+		t.End = max(t.End, p.off+p.len)
 	}
+	if err != nil || !t.GPT {
+		return t, err
+	}
+	const alternateLBA = 32
+	var header [gptHeaderBytes]byte
+	sector := int64(t.SectorSize)
+	err = r.ReadAt(header[:], sector)
+	backup := min(le64(header[:], alternateLBA), uint64(size/sector-1))
+	t.End = max(t.End, int64(backup+1)*sector)
 	return t, err
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/weirstor/weir/classify/fs/layout"
 	"github.com/weirstor/weir/intercept"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target/shell"
@@ -42,7 +44,7 @@ func checkNotOutgrown(volumes []chain.VolumeState, images []chain.Image, paths m
 			continue
 		}
 		path := paths[image.Name]
-		end, err := contentEnd(path, image.Size)
+		end, err := contentEnd(path, volumes[i].Size, image.Size)
 		if err != nil {
 			return fmt.Errorf("%w: reading the layout of %s: %w", intercept.ErrImage, path, err)
 		}
@@ -69,14 +71,20 @@ func (d diskView) ReadAt(p []byte, off int64) error {
 
 // contentEnd returns the offset at which the partitions, file systems and logical volumes of a disk end, or 0 if it has none that
 // Weir knows.
-func contentEnd(path string, size int64) (int64, error) {
+func contentEnd(path string, volumeSize, size int64) (int64, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return 0, err
 	}
 	defer file.Close()
 	disk := diskView{file}
-	end, err := partitionsEnd(disk, size)
+	if table, err := layout.ReadTable(disk, size); err != nil || len(table.Types) > 0 {
+		return table.End, err
+	}
+	if end, err := luksEnd(disk, volumeSize, size); err != nil || end > 0 {
+		return end, err
+	}
+	end, err := btrfsEnd(disk)
 	if err != nil || end > 0 {
 		return end, err
 	}
@@ -100,31 +108,30 @@ func contentEnd(path string, size int64) (int64, error) {
 	return end, nil
 }
 
-// partitionsEnd returns the end of a GPT's backup header, or of an MBR's last partition (UEFI 2.10, sections 5.3.2 and 5.2.1). It returns
-// 0 for a disk without a partition table.
-func partitionsEnd(disk diskView, size int64) (end int64, _ error) {
+// btrfsEnd returns the size that Btrfs uses of a device, or 0 if the device has no Btrfs.
+func btrfsEnd(disk diskView) (int64, error) {
 	const (
-		alternateLBA  = 32
-		mbrEntries    = 446
-		mbrEntryBytes = 16
+		superblock  = 64 << 10
+		magic       = 0x40
+		deviceBytes = 0xd1
 	)
-	table, err := layout.ReadTable(disk, size)
-	if err != nil || len(table.Types) == 0 {
+	var b [512]byte
+	if err := disk.ReadAt(b[:], superblock); err != nil || !bytes.HasPrefix(b[magic:], []byte("_BHRfS_M")) {
 		return 0, err
 	}
-	sector := int64(max(table.SectorSize, 512))
-	start := make([]byte, 2*sector)
-	if err := disk.ReadAt(start, 0); err != nil {
+	return int64(binary.LittleEndian.Uint64(b[deviceBytes:])), nil
+}
+
+// luksEnd returns size if the device is encrypted with LUKS and has data beyond volumeSize, and otherwise 0. LUKS records no size.
+func luksEnd(disk diskView, volumeSize, size int64) (int64, error) {
+	b := make([]byte, 1<<20)
+	if err := disk.ReadAt(b, 0); err != nil || !bytes.HasPrefix(b, []byte("LUKS\xba\xbe")) {
 		return 0, err
 	}
-	if table.GPT {
-		return (int64(binary.LittleEndian.Uint64(start[sector+alternateLBA:])) + 1) * sector, nil
-	}
-	for entry := range slices.Chunk(start[mbrEntries:][:4*mbrEntryBytes], mbrEntryBytes) {
-		first, count := binary.LittleEndian.Uint32(entry[8:]), binary.LittleEndian.Uint32(entry[12:])
-		if kind := entry[4]; kind != 0 {
-			end = max(end, (int64(first)+int64(count))*sector)
+	for off := volumeSize; off < size; off += int64(len(b)) {
+		if err := disk.ReadAt(b, off); err != nil || !leaf.IsZero(b) {
+			return size, err
 		}
 	}
-	return end, nil
+	return 0, nil
 }

@@ -14,13 +14,19 @@ import (
 
 // A volume of 8 MiB is on a disk of 12 MiB. The content was laid out for either size.
 func TestOutgrownDiskIsRefused(t *testing.T) {
-	testenv.Need(t, "sfdisk", "mkfs.ext4")
-	volumes := []chain.VolumeState{{Name: "v", Size: 8 << 20}}
-	images := []chain.Image{{Name: "v", Size: 12 << 20}}
-	for _, format := range []string{"echo , | sfdisk -q --no-tell-kernel -X dos", "echo , | sfdisk -q --no-tell-kernel -X gpt", "mkfs.ext4 -q"} {
-		for size, want := range map[string]error{"8M": nil, "12M": intercept.ErrImage} {
+	testenv.Need(t, "sfdisk", "mkfs.ext4", "mkfs.btrfs", "cryptsetup")
+	volumes := []chain.VolumeState{{Name: "v", Size: 20 << 20}}
+	images := []chain.Image{{Name: "v", Size: 24 << 20}}
+	for _, format := range []string{
+		"echo , | sfdisk -q --no-tell-kernel -X dos",
+		"echo , | sfdisk -q --no-tell-kernel -X gpt",
+		"mkfs.ext4 -q",
+		"mkfs.btrfs -q --mixed",
+		`truncate -s -1 "$0"; echo >>"$0"; echo key | cryptsetup -q luksFormat --type luks1 --pbkdf-force-iterations 1000`,
+	} {
+		for size, want := range map[string]error{"20M": nil, "24M": intercept.ErrImage} {
 			path := filepath.Join(t.TempDir(), "disk")
-			script := fmt.Sprintf(`truncate -s %s "$0"; %s "$0"; truncate -s 12M "$0"`, size, format)
+			script := fmt.Sprintf(`truncate -s %s "$0"; %s "$0"; truncate -s 24M "$0"`, size, format)
 			if out, err := exec.Command("sh", "-ec", script, path).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
