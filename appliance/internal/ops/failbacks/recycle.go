@@ -65,7 +65,10 @@ func (n nodeTasks) recycle(ctx context.Context, o failback.Order, report func(ap
 // not survive a detachment. It is added once with the policy erase, if all nodes know that.
 func (n nodeTasks) recycleDisk(ctx context.Context, o failback.Order, spec *rpc.Disk, report func(api.Progress)) error {
 	temporary := derivedID(o, spec.GetNode()+spec.GetPlace())
-	st, _, _ := n.Cluster.Latest()
+	st, err := n.Cluster.Refresh(ctx)
+	if err != nil {
+		return err
+	}
 	addOnce := spec.GetKind() != string(disk.Raw) && st.GetLevel() >= meta.LevelServing
 	for {
 		disks, err := n.Cluster.Disks(ctx, spec.GetGroup())
