@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"os"
 	"reflect"
 	"strings"
 	"syscall"
@@ -297,5 +298,16 @@ func TestWriteOnFullDisk(t *testing.T) {
 	}
 	if _, got, err := Open(fs, "/d"); err != nil || got.Generation != 3 {
 		t.Errorf("generation %d, %v; want 3", got.Generation, err)
+	}
+}
+
+func TestStoredSlotOfVersion4(t *testing.T) {
+	b, err := os.ReadFile("testdata/version-4.slot")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := DecodeSlot(b)
+	if err != nil || !s.Overwritten || !reflect.DeepEqual(s.Start, full().Start) {
+		t.Errorf("got %+v, %v", s, err)
 	}
 }

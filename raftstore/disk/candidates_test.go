@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/weirstor/weir/intercept/durable"
 )
 
 // machineTree is a directory with the files in /sys, /dev and /proc that describe a machine's disks.
@@ -117,5 +119,17 @@ func TestEraseAppliesOnce(t *testing.T) {
 	r.refuses(ErrConflict)
 	if !bytes.Equal(p.content, written) {
 		t.Error("the disk was erased a second time")
+	}
+}
+
+// The policy and the marker are given as docs/formats/store.md specifies them.
+func TestStoredEraseMarker(t *testing.T) {
+	r := records{fs: vfs.NewMem(), dir: "/", spec: Spec{Kind: Block, Policy: "erase"}}
+	name := "/00000000-0000-0000-0000-000000000000.shown"
+	if err := durable.WriteFile(r.fs, name, "/tmp", []byte("/dev/vdc\n")); err != nil {
+		t.Fatal(err)
+	}
+	if held, err := r.everHeldPoint(); err != nil || !held {
+		t.Errorf("the marker is not recognized: %v", err)
 	}
 }
