@@ -32,11 +32,13 @@ func (m *Machine) DataDir(role string) string { return filepath.Join(m.data(), r
 
 func (s *Settings) roles() []string { return slices.Sorted(maps.Keys(s.Roles)) }
 
-// startOrder returns the roles with the node first, because a gateway may need it to start.
+// inStartOrder returns the selected roles with the node first, because a gateway may need it to start.
+func inStartOrder(selected func(role string) bool) []string {
+	return slices.DeleteFunc([]string{roleUp, roleProvider, roleGateway}, func(role string) bool { return !selected(role) })
+}
+
 func (s *Settings) startOrder() []string {
-	roles := s.roles()
-	slices.Reverse(roles)
-	return roles
+	return inStartOrder(func(role string) bool { return slices.Contains(s.roles(), role) })
 }
 
 // roleFile returns the content of a role's configuration file.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
@@ -78,7 +77,7 @@ func (m *Machine) OwnAddresses() (addresses []string) {
 
 // activeRoles returns the roles that have a configuration file, the node first.
 func (m *Machine) activeRoles() []string {
-	return slices.DeleteFunc([]string{roleUp, roleProvider, roleGateway}, func(role string) bool { return !exists(m.etc(role + ".yaml")) })
+	return inStartOrder(func(role string) bool { return exists(m.etc(role + ".yaml")) })
 }
 
 // Status asks the roles for their state.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/target/backoff"
 )
 
 const networkd = "systemd-networkd"
@@ -119,7 +120,9 @@ func (a *Activation) resetCards(ctx context.Context, names []string, temporary [
 // awaitCard waits a limited time for a card's address and routes. The card may have no link or no DHCP server.
 func (m *Machine) awaitCard(ctx context.Context, name string) {
 	for end := time.Now().Add(m.Wait); len(m.Addresses(name)) == 0 && time.Now().Before(end); {
-		time.Sleep(poll) // until then, networkd may still report its previous state
+		if backoff.Sleep(ctx, poll) != nil { // until then, networkd may still report its previous state
+			return
+		}
 	}
 	_ = m.Run(ctx, "/lib/systemd/systemd-networkd-wait-online", "--timeout=20", "-i", name+":routable")
 }
