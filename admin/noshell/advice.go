@@ -18,6 +18,9 @@ const flagNote = "On an appliance, a flag such as --log-budget is the key log_bu
 // daemonFlag matches the flags of the daemons that advice names outside commands.
 var daemonFlag = regexp.MustCompile(`--(listen|log-budget|nbd-tls|providers|replication|serve-iscsi|serve-nbd)\b`)
 
+// runPhrase matches the end of a sentence that says to run a command, and where.
+var runPhrase = regexp.MustCompile(`(^|[,;] |and |then |first )run(?: this)?((?: (?:on|at|there|here|instead)\b[^;]*)?):$`)
+
 // ruleNotes adds the appliance's way to the alerts whose advice is not a command.
 var ruleNotes = map[string]string{
 	api.RuleCapacity:  growthNote,
@@ -63,7 +66,7 @@ func appendWay(lines []string, way string) []string {
 	last := len(lines) - 1
 	switch {
 	case last >= 0 && strings.HasSuffix(lines[last], ":"):
-		lines[last] += " " + way
+		lines[last] = runPhrase.ReplaceAllString(lines[last], "${1}use this$2:") + " " + way
 	case last < 0 || !strings.HasSuffix(lines[last], way):
 		lines = append(lines, way)
 	}

@@ -16,6 +16,8 @@ func TestAdvice(t *testing.T) {
 	for _, c := range []struct{ rule, advice, want string }{
 		{api.RuleHealth, "", ""},
 		{"", "for details, see: weir events", "for details, see: The page Events."},
+		{"", api.Step("to see why, run on gateway a", "weir events"), "to see why, use this on gateway a: The page Events."},
+		{"", api.Step("to see where they run", "weir machine list"), "to see where they run: The page Machines."},
 		{"", api.Step("stop it", "virsh destroy web"), "stop it:\n  virsh destroy web"},
 		{"", api.Step("attach it", "weir volume attach web --stay"), "attach it:\n  weir volume attach web --stay"},
 		{"", api.Step("then", "weir failback web --cancel"), "then:\n  weir failback web --cancel\n" + RemoteNote},

@@ -186,9 +186,9 @@ func (r *Reverter) stop(rec record, err error) error {
 	if r.life.Err() != nil {
 		return fmt.Errorf("%w: weir is stopping, and finishes the revert at its next start", api.ErrUnavailable)
 	}
-	advice := fmt.Sprintf("remove the cause, then: weir volume revert VOLUME@%d", rec.To)
+	advice := fmt.Sprintf("remove the cause, then: weir restore VOLUME --at %d", rec.To)
 	if rec.Before != "" {
-		advice += "; or to return to the earlier state: weir volume revert VOLUME@" + shell.Word(rec.Before)
+		advice += "; or to return to the earlier state: weir restore VOLUME --at " + shell.Word(rec.Before)
 	}
 	err = api.Advise(fmt.Errorf("a revert has stopped half way, so its volumes are closed and the group creates no points: %w", err), "%s", advice)
 	r.opt.Event("error", "revert.stopped", err.Error())
