@@ -75,4 +75,6 @@ type MachineRestored struct {
 
 	Compared     int64 `json:"compared_bytes,omitempty" doc:"how much of the images was compared with the point"`
 	CompareLater bool  `json:"compare_later,omitempty" doc:"the restore has relied on change tracking, and the rest of the disks is compared in the background"`
+
+	Untracked []string `json:"untracked,omitempty" doc:"the disks on which the restore has removed changes that were not tracked, and that the undo snapshot lacks"`
 }
