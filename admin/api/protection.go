@@ -36,8 +36,8 @@ const (
 	StandbyDisksUnknown    = "unknown" // the provider is unreachable
 )
 
-// MachineVolume returns the name of the volume that holds the copy of a machine's disk.
-func MachineVolume(machine, disk string) string { return machine + "-" + disk }
+// MachineVolume returns the name of the volume that holds the copy of a machine's disk. It is the same at every gateway.
+func MachineVolume(machine, disk string) string { return UnqualifiedName(machine) + "-" + disk }
 
 // Protection is a running machine whose disks are copied to a group of the same name.
 type Protection struct {
@@ -161,6 +161,15 @@ type ProtectorReport struct {
 	Checked  bool     `json:"checked,omitempty" doc:"the open round has completed its checks, and found no difference"`
 	Paused   string   `json:"paused,omitempty" doc:"the pause for which the machine has been released"`
 	Seen     string   `json:"seen,omitempty" doc:"version of the orders that the protector has; while they are current, the reply waits for up to two seconds"`
+
+	Parked ParkedPeriod `json:"parked,omitzero" doc:"only from the gateway's own protectors"`
+}
+
+// ParkedPeriod is the latest period in which a machine was shut off and unchanged, and got no rounds.
+type ParkedPeriod struct {
+	Since  time.Time `json:"since"`
+	Until  time.Time `json:"until"`
+	Reason string    `json:"reason,omitempty" doc:"the state of the machine and its copy; empty once the period has ended"`
 }
 
 // ProtectorOrders is the gateway's reply to a ProtectorReport.

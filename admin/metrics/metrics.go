@@ -154,7 +154,11 @@ func (s samples) counter(m *metric, v uint64, labels ...string) { s.add(m, float
 // source adds a gateway's metrics for its groups and volumes.
 func (s samples) source(groups []api.Glance, volumes []api.Volume) {
 	for _, v := range volumes {
-		s.gauge(volumeNameMetric, 1, v.Name, v.Name)
+		name := v.Name
+		if api.UnqualifiedName(v.Group) != v.Group { // another machine may have a volume of this name
+			v.Name = v.Group + "/" + name
+		}
+		s.gauge(volumeNameMetric, 1, v.Name, name)
 		s.volume(v)
 		s.hosts(v)
 	}

@@ -41,7 +41,7 @@ func (g *Group) UnmarshalYAML(n *yaml.Node) error {
 // that a restore creates.
 func CheckGroupName(name string) error {
 	switch _, err := ident.ParseUUID(name); {
-	case !volumeName.MatchString(name):
+	case !volumeName.MatchString(api.UnqualifiedName(name)):
 		return fmt.Errorf("group name %.80q: want 1 to 64 of a-z, 0-9, dot, dash and underscore, beginning with a letter or digit", name)
 	case err == nil:
 		return fmt.Errorf("group name %q would be mistaken for a UUID", name)

@@ -644,6 +644,7 @@ type MachinePlace struct {
 	Run           string                 `protobuf:"bytes,12,opt,name=run,proto3" json:"run,omitempty"`          // ID of the run whose mark the domain has
 	Running       bool                   `protobuf:"varint,11,opt,name=running,proto3" json:"running,omitempty"` // when the node last looked, a machine was using the disks or the clone
 	Gateway       string                 `protobuf:"bytes,13,opt,name=gateway,proto3" json:"gateway,omitempty"`  // the gateway that serves the group's volumes to hosts, or has been chosen to
+	Outage        string                 `protobuf:"bytes,14,opt,name=outage,proto3" json:"outage,omitempty"`    // why the domain does not run although it should; empty if it runs or was shut down
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,6 +766,13 @@ func (x *MachinePlace) GetRunning() bool {
 func (x *MachinePlace) GetGateway() string {
 	if x != nil {
 		return x.Gateway
+	}
+	return ""
+}
+
+func (x *MachinePlace) GetOutage() string {
+	if x != nil {
+		return x.Outage
 	}
 	return ""
 }
@@ -1583,7 +1591,7 @@ const file_inventory_proto_rawDesc = "" +
 	"\x05power\x18\b \x01(\tR\x05power\x12\x18\n" +
 	"\astopped\x18\t \x01(\x03R\astopped\x12\x14\n" +
 	"\x05group\x18\n" +
-	" \x01(\tR\x05group\"\xeb\x02\n" +
+	" \x01(\tR\x05group\"\x83\x03\n" +
 	"\fMachinePlace\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
@@ -1600,7 +1608,8 @@ const file_inventory_proto_rawDesc = "" +
 	" \x01(\tR\x06domain\x12\x10\n" +
 	"\x03run\x18\f \x01(\tR\x03run\x12\x18\n" +
 	"\arunning\x18\v \x01(\bR\arunning\x12\x18\n" +
-	"\agateway\x18\r \x01(\tR\agateway\"~\n" +
+	"\agateway\x18\r \x01(\tR\agateway\x12\x16\n" +
+	"\x06outage\x18\x0e \x01(\tR\x06outage\"~\n" +
 	"\n" +
 	"StartPoint\x12\x1a\n" +
 	"\btimeline\x18\x01 \x01(\tR\btimeline\x12\x10\n" +

@@ -15,10 +15,10 @@ func Served(g *rpc.GroupStatus) bool {
 	return gateway != "" && gateway == g.GetGatewayName() && !HasLeft(g)
 }
 
-// HomeGroup returns the name that a group has at its home. A gateway that serves it elsewhere may have given it another one.
+// HomeGroup returns the name that a group has at its home. A gateway that holds it elsewhere may have given it another one.
 func HomeGroup(g *rpc.GroupStatus) string {
 	if m := g.GetMachine(); m.GetLive() != nil {
-		return cmp.Or(m.GetHome().GetGroup(), g.GetName())
+		return cmp.Or(m.GetHome().GetGroup(), api.UnqualifiedName(g.GetName()))
 	}
 	return g.GetName()
 }
