@@ -126,6 +126,11 @@ type MachineDisk struct {
 	WWN               string  `json:"wwn,omitempty" doc:"16 hexadecimal digits in lower case; only on the buses scsi and ide"`
 	ID                string  `json:"id,omitempty" doc:"12 hexadecimal digits that identify the disk of a protected VM, even if it is renamed or moved"`
 	Encrypted         bool    `json:"encrypted,omitempty" doc:"libvirt encrypts the disk at the machine's home; the volume has the decrypted content"`
+
+	Discard bool        `json:"discard,omitempty" doc:"the guest's discards free space in the disk's storage"`
+	PCI     PCIPosition `json:"pci,omitzero" doc:"of a virtio disk, or of the controller of a scsi or sata disk; absent: the hypervisor chooses one"`
+	Target  int         `json:"target,omitempty" doc:"the SCSI target on the controller at pci"`
+	Unit    int         `json:"unit,omitempty" doc:"the LUN or the SATA port on the controller at pci"`
 }
 
 // MachineNIC is a network interface of a machine.

@@ -59,7 +59,7 @@ const webDomain = `<domain type='kvm'>
   <devices>
     <disk type='network'><source protocol='nbd' name='web'/><target dev='vda' bus='virtio'/></disk>
     <interface type='bridge'><mac address='52:54:00:aa:bb:01'/><source bridge='br20'/><model type='virtio'/></interface>
-    <disk device='cdrom'><target dev='sda' bus='sata'/></disk>
+    <disk device='cdrom'><source file='/srv/tools.iso'/><target dev='sda' bus='sata'/></disk>
   </devices>
 </domain>`
 

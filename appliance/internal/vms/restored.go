@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm"
@@ -140,7 +141,7 @@ func (s savingSource) Copy(ctx context.Context, r *protect.Round) (protect.Resul
 	for i, d := range s.last.Disks {
 		lost := slices.ContainsFunc(s.lost, func(disk string) bool { return api.MachineVolume(s.machine, disk) == d.Volume })
 		if def := result.Definition; lost && def != nil {
-			def.Disks = slices.Insert(def.Disks, min(i, len(def.Disks)), d)
+			machinedef.InsertDisk(def, i, d)
 		}
 	}
 	return result, err

@@ -23,6 +23,12 @@ func newDiskXML(d machinedef.Disk, location Disk, device string) libvirtxml.Doma
 		Serial: d.Serial,
 		WWN:    d.WWN,
 	}
+	if location.NeedsPageCache() {
+		x.Driver.Cache = "writeback"
+	}
+	if d.Discard {
+		x.Driver.Discard = "unmap"
+	}
 	if logical, physical := sectorSizes(d); physical > 512 {
 		x.BlockIO = &libvirtxml.DomainDiskBlockIO{LogicalBlockSize: uint(logical), PhysicalBlockSize: uint(physical)}
 	}

@@ -3,6 +3,7 @@ package hostconfig
 import (
 	"fmt"
 	"html"
+	"slices"
 	"strings"
 
 	"libvirt.org/go/libvirtxml"
@@ -57,9 +58,9 @@ func (m *Machine) DomainXML() (string, error) {
 	if def.Firmware == api.FirmwareUEFISecure || def.UEFICode.SMM {
 		d.Features.SMM = &libvirtxml.DomainFeatureSMM{State: "on"}
 	}
-	if def.UEFICode.SMM { // the 2 MiB build of OVMF hangs if it has both SMM and the sleep state S3
-		d.PM = &libvirtxml.DomainPM{SuspendToMem: &libvirtxml.DomainPMPolicy{Enabled: "no"}}
-	}
+	// Nobody would wake a sleeping copy, and the 2 MiB build of OVMF hangs if it has both SMM and the sleep state S3.
+	never := &libvirtxml.DomainPMPolicy{Enabled: "no"}
+	d.PM = &libvirtxml.DomainPM{SuspendToMem: never, SuspendToDisk: never}
 	m.addDisks(d.Devices)
 	if err := m.addDiskIDs(&d); err != nil {
 		return "", err
@@ -160,6 +161,7 @@ func targetIndexes(disks []machinedef.Disk) []int {
 
 func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 	targets, boot := targetIndexes(m.Definition.Disks), machinedef.BootOrder(m.Definition)
+	controllers := map[api.DiskBus]int{}
 	for i, d := range m.Definition.Disks {
 		x := newDiskXML(d, m.Disks[d.Volume], targetPrefixes[d.Bus]+DriveLetters(targets[i]))
 		if m.OverlayDir != "" {
@@ -171,11 +173,32 @@ func (m *Machine) addDisks(devices *libvirtxml.DomainDeviceList) {
 		if boot[i] > 0 {
 			x.Boot = &libvirtxml.DomainDeviceBoot{Order: uint(boot[i])}
 		}
-		// libvirt puts seven names on each SCSI controller, and would add a missing one with a model that few guests can drive.
-		for d.Bus == api.BusSCSI && len(devices.Controllers) <= targets[i]/7 {
-			index := uint(len(devices.Controllers))
-			devices.Controllers = append(devices.Controllers, libvirtxml.DomainController{Type: "scsi", Index: &index, Model: "virtio-scsi"})
+		if slices.Contains(controllerBuses, d.Bus) {
+			a := m.addressOf(d, targets[i])
+			controllers[d.Bus] = max(controllers[d.Bus], a.controller+1)
+			if m.placedControllers(d.Bus) != nil { // otherwise libvirt derives the same address from the name
+				x.Address = a.xml()
+			}
+		} else if machinedef.IsPlaced(d) {
+			x.Address = newAddressXML(d.PCI.Bus, d.PCI.Slot, 0)
 		}
 		devices.Disks = append(devices.Disks, x)
+	}
+	for _, bus := range controllerBuses {
+		m.addControllers(devices, bus, controllers[bus])
+	}
+}
+
+func (m *Machine) addControllers(devices *libvirtxml.DomainDeviceList, bus api.DiskBus, count int) {
+	placed := m.placedControllers(bus)
+	for i := range count {
+		x := libvirtxml.DomainController{Type: string(bus), Index: new(uint(i))}
+		if bus == api.BusSCSI {
+			x.Model = "virtio-scsi" // few guests can drive libvirt's default
+		}
+		if i < len(placed) && !m.isBuiltIn(bus, placed[i]) {
+			x.Address = newAddressXML(placed[i].Bus, placed[i].Slot, 0)
+		}
+		devices.Controllers = append(devices.Controllers, x)
 	}
 }

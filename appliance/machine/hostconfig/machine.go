@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -57,6 +58,19 @@ type Disk struct {
 }
 
 func (d Disk) usesTLS() bool { return d.Kind == NBD && strings.HasPrefix(d.Place, "nbds") }
+
+// directAlignment is the largest alignment that storage requires for direct I/O.
+const directAlignment = 4096
+
+// NeedsPageCache reports whether d is a file of this host whose size is not a multiple of every sector size. QEMU may refuse to open
+// such a file for direct I/O. It passes the guest's flushes on in either mode.
+func (d Disk) NeedsPageCache() bool {
+	if d.Kind != File {
+		return false
+	}
+	info, err := os.Stat(d.Place)
+	return err == nil && info.Size()%directAlignment != 0
+}
 
 // Network is what a NIC is connected to. Exactly one of Bridge, Libvirt and Tunnel is set.
 type Network struct {

@@ -2,7 +2,6 @@ package hostconfig
 
 import (
 	"fmt"
-	"slices"
 
 	"libvirt.org/go/libvirtxml"
 
@@ -13,7 +12,7 @@ import (
 
 func hasPosition(nic machinedef.NIC) bool { return nic.PCI != api.PCIPosition{} }
 
-// addInterfaces adds the network interfaces, and the PCI bridges that their positions need.
+// addInterfaces adds the network interfaces, and the PCI bridges that the positions of all devices need.
 func (m *Machine) addInterfaces(devices *libvirtxml.DomainDeviceList) {
 	for i, b := range machinedef.Bridges(m.Definition) {
 		address := newAddressXML(b.Bus, b.Slot, b.Function)
@@ -61,15 +60,10 @@ func newInterfaceXML(nic machinedef.NIC, n Network) libvirtxml.DomainInterface {
 	return x
 }
 
-// nicOptions returns QEMU's options for the network interfaces. They must precede those of other devices, because QEMU gives a device
-// without a position the first slot that is free at that time.
-func (m *Machine) nicOptions() []string {
+// nicOptions returns QEMU's options for the network interfaces with a position, and for the others.
+func (m *Machine) nicOptions() (placed, others []string) {
 	if len(m.Networks) == 0 {
-		return []string{"-nic none"}
-	}
-	placed, others := m.bridgeOptions(), []string(nil)
-	if slices.ContainsFunc(m.Definition.NICs, hasPosition) {
-		others = []string{"-vga none -device VGA"} // the default display would take its slot before all other devices
+		return nil, []string{"-nic none"}
 	}
 	for i, nic := range m.Definition.NICs {
 		device := string(nic.Model)
@@ -89,7 +83,7 @@ func (m *Machine) nicOptions() []string {
 			others = append(others, option)
 		}
 	}
-	return append(placed, others...)
+	return placed, others
 }
 
 func netdev(nic machinedef.NIC, n Network) string {

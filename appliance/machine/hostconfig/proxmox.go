@@ -122,6 +122,9 @@ func (m *Machine) proxmoxDisks(storage string) (options [][]string, err error) {
 		if !strings.HasPrefix(drive, "/dev/") {
 			drive = storage + ":0,import-from=" + drive
 		}
+		if d.Discard {
+			drive += ",discard=on"
+		}
 		if d.WWN != "" {
 			drive += ",wwn=0x" + d.WWN
 		}

@@ -40,7 +40,7 @@ func (m *Machine) CommandLine() (string, error) {
 	if slices.ContainsFunc(m.volumes(), func(volume string) bool { return m.Disks[volume].usesTLS() }) {
 		parts = append(parts, tlsObject)
 	}
-	parts = slices.Concat(parts, m.firmwareOptions(), m.nicOptions(), m.diskOptions())
+	parts = slices.Concat(parts, m.firmwareOptions(), m.deviceOptions())
 	return strings.Join(parts, " \\\n  "), nil
 }
 
@@ -60,48 +60,101 @@ func (m *Machine) firmwareOptions() (parts []string) {
 	return append(parts, "-drive if=pflash,unit=1,format=raw,snapshot=on,file="+ovmfDir+template)
 }
 
-// sataPorts is the number of disks on one AHCI controller.
-const sataPorts = 6
+// deviceOptions lists the devices with a position first, because QEMU gives any other the first slot that is free at that time.
+func (m *Machine) deviceOptions() []string {
+	placedNICs, otherNICs := m.nicOptions()
+	placedDisks, otherDisks := m.diskOptions()
+	placed := slices.Concat(m.bridgeOptions(), placedNICs, placedDisks)
+	if len(placed) > 0 {
+		placed = append(placed, "-vga none -device VGA") // the default display would take its slot before all other devices
+	}
+	return slices.Concat(placed, otherNICs, otherDisks)
+}
 
-func (m *Machine) diskOptions() (parts []string) {
+// diskOptions returns the options for the disks with a position, and for the others.
+func (m *Machine) diskOptions() (placed, others []string) {
 	used, boot := map[api.DiskBus]int{}, machinedef.BootOrder(m.Definition)
+	declared := map[string]bool{"": true}
 	for i, d := range m.Definition.Disks {
-		if m.OverlayDir != "" {
-			parts = append(parts, "-blockdev "+shell.Quote(fmt.Sprintf("driver=qcow2,node-name=disk%d,file.driver=file,file.filename=%s,file.cache.direct=on", i, escapeCommas(m.overlayPath(i)))))
+		var controller, device string
+		list := &others
+		if machinedef.IsPlaced(d) {
+			list = &placed
+			controller, device = m.placedDevice(d)
 		} else {
-			parts = append(parts, "-blockdev "+shell.Quote(fmt.Sprintf("%s,node-name=place%d", blockdevOptions(m.Disks[d.Volume]), i)),
-				fmt.Sprintf("-blockdev driver=raw,node-name=disk%d,file=place%[1]d", i))
+			controller, device = unplacedDevice(d.Bus, used[d.Bus])
+			used[d.Bus]++
 		}
-		device, n := "virtio-blk-pci", used[d.Bus]
-		used[d.Bus]++
-		switch d.Bus {
-		case api.BusSCSI:
-			if device = "scsi-hd,bus=scsi.0"; n == 0 {
-				parts = append(parts, "-device virtio-scsi-pci,id=scsi")
-			}
-		case api.BusSATA:
-			if device = fmt.Sprintf("ide-hd,bus=sata%d.%d", n/sataPorts, n%sataPorts); n%sataPorts == 0 {
-				parts = append(parts, fmt.Sprintf("-device ahci,id=sata%d", n/sataPorts))
-			}
-		case api.BusIDE:
-			device = fmt.Sprintf("ide-hd,bus=ide.%d,unit=%d", n/2, n%2)
+		*list = append(*list, m.storageOptions(i, d)...)
+		if !declared[controller] {
+			declared[controller] = true
+			*list = append(*list, "-device "+controller)
 		}
-		device = fmt.Sprintf("-device %s,drive=disk%d%s", device, i, sectorOptions(d))
-		if d.Serial != "" {
-			device += ",serial=" + d.Serial
-		}
-		if d.Serial != "" && d.Bus == api.BusSCSI { // as libvirt does; without it, QEMU 10 refuses more than 20 characters
-			device += ",device_id=" + d.Serial
-		}
-		if d.WWN != "" {
-			device += ",wwn=0x" + d.WWN
-		}
+		device = fmt.Sprintf("-device %s,drive=disk%d%s%s", device, i, sectorOptions(d), identityOptions(d))
 		if boot[i] > 0 {
 			device += fmt.Sprintf(",bootindex=%d", boot[i])
 		}
-		parts = append(parts, device)
+		*list = append(*list, device)
 	}
-	return parts
+	return placed, others
+}
+
+// placedDevice returns QEMU's device for a disk with a position, and that of its controller if it needs one.
+func (m *Machine) placedDevice(d machinedef.Disk) (controller, device string) {
+	id := fmt.Sprintf("%s%d-%d", d.Bus, d.PCI.Bus, d.PCI.Slot)
+	address := m.addressOptions(d.PCI.Bus, d.PCI.Slot, 0)
+	switch {
+	case m.isBuiltIn(d.Bus, d.PCI):
+		return "", fmt.Sprintf("ide-hd,bus=ide.%d", d.Unit)
+	case d.Bus == api.BusSATA:
+		return "ahci,id=" + id + address, fmt.Sprintf("ide-hd,bus=%s.%d", id, d.Unit)
+	case d.Bus == api.BusSCSI:
+		return "virtio-scsi-pci,id=" + id + address, fmt.Sprintf("scsi-hd,bus=%s.0,scsi-id=%d,lun=%d", id, d.Target, d.Unit)
+	}
+	return "", "virtio-blk-pci" + address
+}
+
+// unplacedDevice is like placedDevice, for the nth disk without a position on a bus.
+func unplacedDevice(bus api.DiskBus, n int) (controller, device string) {
+	switch bus {
+	case api.BusSCSI:
+		return "virtio-scsi-pci,id=scsi", "scsi-hd,bus=scsi.0"
+	case api.BusSATA:
+		id := fmt.Sprint("sata", n/machinedef.SATAPorts)
+		return "ahci,id=" + id, fmt.Sprintf("ide-hd,bus=%s.%d", id, n%machinedef.SATAPorts)
+	case api.BusIDE:
+		return "", fmt.Sprintf("ide-hd,bus=ide.%d,unit=%d", n/2, n%2)
+	}
+	return "", "virtio-blk-pci"
+}
+
+// storageOptions returns the options that open the disk with index i.
+func (m *Machine) storageOptions(i int, d machinedef.Disk) []string {
+	var discard string
+	if d.Discard {
+		discard = ",discard=unmap"
+	}
+	if m.OverlayDir != "" {
+		const overlay = "driver=qcow2,node-name=disk%d,file.driver=file,file.filename=%s,file.cache.direct=on%s"
+		return []string{"-blockdev " + shell.Quote(fmt.Sprintf(overlay, i, escapeCommas(m.overlayPath(i)), discard))}
+	}
+	return []string{
+		"-blockdev " + shell.Quote(fmt.Sprintf("%s,node-name=place%d%s", blockdevOptions(m.Disks[d.Volume]), i, discard)),
+		fmt.Sprintf("-blockdev driver=raw,node-name=disk%d,file=place%[1]d%s", i, discard),
+	}
+}
+
+func identityOptions(d machinedef.Disk) (options string) {
+	if d.Serial != "" {
+		options += ",serial=" + d.Serial
+	}
+	if d.Serial != "" && d.Bus == api.BusSCSI { // as libvirt does; without it, QEMU 10 refuses more than 20 characters
+		options += ",device_id=" + d.Serial
+	}
+	if d.WWN != "" {
+		options += ",wwn=0x" + d.WWN
+	}
+	return options
 }
 
 func blockdevOptions(d Disk) string {
@@ -110,6 +163,8 @@ func blockdevOptions(d Disk) string {
 		return "driver=nbd," + nbdOptions(d.Place) + tlsOption
 	case d.Kind == NBD:
 		return "driver=nbd," + nbdOptions(d.Place)
+	case d.NeedsPageCache():
+		return "driver=file,filename=" + escapeCommas(d.Place)
 	case d.Kind == Block:
 		return "driver=host_device,filename=" + escapeCommas(d.Place) + ",cache.direct=on"
 	}

@@ -41,6 +41,7 @@ func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 		if disk.BlockSize > 512 && isATA(disk.Bus) {
 			note("volume %q has sectors of %d bytes, which the bus %s does not support, so it is attached as scsi", disk.Volume, disk.BlockSize, disk.Bus)
 			disk.Bus = api.BusSCSI
+			clearPosition(&disk)
 		}
 		fitted.Disks = append(fitted.Disks, disk)
 		delete(unused, disk.Volume)
@@ -69,7 +70,7 @@ func Fit(d Definition, volumes []Volume) (fitted Definition, notes []string) {
 		}
 		attach(Disk{Volume: v.Name, Bus: defaultBus(d)})
 	}
-	if Chipset(fitted) != Chipset(d) { // the last IDE disk is gone, but the positions of the interfaces depend on the chipset
+	if Chipset(fitted) != Chipset(d) { // the last IDE disk is gone, but the positions of the devices depend on the chipset
 		fitted.Chipset = Chipset(d)
 	}
 	return fitted, notes

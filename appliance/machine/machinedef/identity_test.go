@@ -32,11 +32,20 @@ func TestSettingsAreKeptOrReported(t *testing.T) {
 	)
 	// The bridge behind the first port takes bus 2, so the second port has bus 3.
 	ports := controllerAt(1, "pcie-root-port", 0, 2) + controllerAt(2, "pcie-root-port", 0, 3) + controllerAt(3, "pcie-to-pci-bridge", 1, 0)
+	onSecondPort := "<disk><driver discard='unmap'/><target dev='vda'/><address bus='2' slot='0'/></disk>"
+	onController := fmt.Sprintf(scsi, "<address type='drive' controller='1' target='2' unit='300'/>")
 	for name, x := range map[string]struct{ text, want string }{
 		"root port":       {domainWith("", "", ports+interfaceWith("<address bus='0x02' slot='0x00'/>")), "pci: {bus: 3, slot: 0, bridge: pcie-root-port}"},
 		"nested bridge":   {domainWith("", "", ports+interfaceWith("<address bus='3' slot='0x12'/>")), "pci: {bus: 2, slot: 18, bridge: pcie-to-pci-bridge}"},
 		"second function": {domainWith("", "", interfaceWith("<address slot='5' function='1'/>")), "lacks the PCI position of interface 1"},
 		"unknown bus":     {domainWith("", "", interfaceWith("<address bus='9' slot='5'/>")), "lacks the PCI position of interface 1"},
+		"virtio disk":     {domainWith("", "", ports+onSecondPort), "discard: true\n    pci: {bus: 3, slot: 0, bridge: pcie-root-port}"},
+		"moved bridge":    {domainWith("", "<features><hyperv/></features>", ports+onSecondPort), `lacks the position of the PCI bridge of disk "vda"`},
+		"SCSI controller": {domainWith("", "", onController+"<controller type='scsi' index='1'><address slot='7'/></controller>"),
+			"pci: {bus: 0, slot: 7}\n    target: 2\n    unit: 300"},
+		"no controller":   {domainWith("", "", onController), `lacks the position of disk "sda"`},
+		"SATA port":       {domainWith("", "", "<disk><target dev='sda' bus='sata'/><address type='drive' unit='3'/></disk>"), "slot: 31}\n    unit: 3"},
+		"Proxmox discard": {pve + "sata0: a:b,discard=on", "discard: true"},
 		"ACPI index":      {domainWith("", "", interfaceWith("<acpi index='4'/>")), "acpi_index: 4"},
 		"port group":      {domainWith("", "", interfaceWith("<source network='ovs' portgroup='dmz'/>")), "network: ovs\n    port_group: dmz"},
 		"unplugged":       {domainWith("", "", interfaceWith("<link state='down'/>")), "link_down: true"},

@@ -32,6 +32,7 @@ func readLibvirt(domain *element) (Imported, error) {
 	b.libvirtBoot(domain.find("os"))
 	b.libvirtSystem(domain)
 	b.libvirtProcessor(domain.find("cpu"))
+	buses := libvirtBuses(domain.find("devices"))
 	for _, e := range domain.children {
 		switch e.name {
 		case "uuid", "memory", "vcpu", "os", "clock", "cpu", "metadata":
@@ -45,7 +46,6 @@ func readLibvirt(domain *element) (Imported, error) {
 			}
 			b.dropOthers(e, "<features>", kept)
 		case "devices":
-			buses := libvirtBuses(e)
 			for _, device := range e.children {
 				b.libvirtDevice(device, buses)
 			}
@@ -54,6 +54,7 @@ func readLibvirt(domain *element) (Imported, error) {
 		}
 	}
 	renumberBoot(b.Definition.Disks)
+	b.placeLibvirtDisks(domain.find("devices"), buses)
 	return b.finish()
 }
 
@@ -93,9 +94,6 @@ func (b *builder) libvirtProcessor(cpu *element) {
 		b.setTopology(topology.line, b.number("sockets", topology.attr("sockets"), 1), b.number("threads", topology.attr("threads"), 1))
 	} else {
 		b.setTopology(0, b.Definition.CPUs, 1) // libvirt's default
-	}
-	if cpu.find("model") != nil {
-		b.drop(cpu.line, "the processor model; the machine gets the processor of its hypervisor")
 	}
 	if numa := cpu.find("numa"); numa != nil {
 		b.dropFrom(numa, "the processors")
@@ -172,7 +170,7 @@ func (b *builder) libvirtBoot(os *element) {
 	b.VariablesFile = cmp.Or(os.find("nvram").text().text, os.find("nvram", "source").attr("file").text)
 }
 
-func (b *builder) libvirtDevice(e *element, buses map[int]api.PCIPosition) {
+func (b *builder) libvirtDevice(e *element, buses pciBuses) {
 	switch e.name {
 	case "disk":
 		b.libvirtDisk(e)
@@ -186,18 +184,34 @@ func (b *builder) libvirtDevice(e *element, buses map[int]api.PCIPosition) {
 		if model := e.attr("model").text; e.attr("type").text == "scsi" && model != "" && !strings.HasPrefix(model, "virtio") {
 			b.drop(e.line, "the SCSI controller %.40q; the machine gets virtio-scsi", model)
 		}
-	case "emulator", "serial", "console", "channel", "input", "graphics", "video", "audio", "memballoon", "rng":
+	case "redirdev":
+		if e.attr("type").text != "spicevmc" { // that type is a part of the display
+			b.drop(e.line, "a redirected USB device")
+		}
+	case "watchdog":
+		if e.attr("model").text != "itco" { // that model is a part of the chipset q35
+			b.drop(e.line, "the device <watchdog>")
+		}
+	case "emulator", "serial", "console", "channel", "input", "graphics", "video", "audio", "sound", "memballoon", "rng":
 		// The machine gets its own, or does not need them.
 	default:
 		b.drop(e.line, "the device <%.40s>", e.name)
 	}
 }
 
+func isRemovable(disk *element) bool {
+	kind := disk.attr("device").text
+	return kind == "cdrom" || kind == "floppy"
+}
+
 func (b *builder) libvirtDisk(e *element) {
 	target, source := e.find("target"), e.find("source")
 	device := target.attr("dev").text
-	if kind := e.attr("device").text; kind == "cdrom" || kind == "floppy" {
-		b.drop(e.line, "the %s drive %.40q", kind, device)
+	file := cmp.Or(source.attr("file").text, source.attr("dev").text, source.attr("name").text, source.attr("volume").text)
+	if isRemovable(e) {
+		if file != "" { // an installation leaves an empty drive behind
+			b.drop(e.line, "the %s drive %.40q", e.attr("device").text, device)
+		}
 		return
 	}
 	if e.attr("device").text == "lun" {
@@ -219,7 +233,8 @@ func (b *builder) libvirtDisk(e *element) {
 		Boot:              b.number("boot order", e.find("boot").attr("order"), 0),
 		BlockSize:         b.number("logical block size", sizes.attr("logical_block_size"), 512),
 		PhysicalBlockSize: b.number("physical block size", sizes.attr("physical_block_size"), 0),
-	}, DiskSource{device, cmp.Or(source.attr("file").text, source.attr("dev").text, source.attr("name").text, source.attr("volume").text)})
+		Discard:           e.find("driver").attr("discard").text == "unmap",
+	}, DiskSource{device, file})
 }
 
 // renumberBoot closes the gaps that other boot devices have left in the boot order of the disks.

@@ -9,15 +9,19 @@ import (
 )
 
 // Linux names a network interface after its PCI position, such as ens18 or enp6s0, and the guest's network settings use that name.
+// Windows recognizes a disk by its position, and Windows Server keeps a data disk offline if it takes it for a new one.
 
 const (
 	pciBusMax    = 64
 	pciSlotMax   = 31
 	pciFunctions = 8
 	acpiIndexMax = 1<<14 - 1 // QEMU's limit
+
+	rootSlots  = 30 // the slots of bus 0 that either chipset leaves free
+	spareSlots = 2  // for the display, and for a bridge to the devices without a position
 )
 
-// DMIBridge is the kind of bridge that connects conventional PCI bridges to the chipset q35. No interface is attached to it.
+// DMIBridge is the kind of bridge that connects conventional PCI bridges to the chipset q35. No device is attached to it.
 const DMIBridge api.PCIBridge = "dmi-to-pci-bridge"
 
 // Bridge is a device that provides a PCI bus, with its own position.
@@ -26,7 +30,7 @@ type Bridge struct {
 	Bus, Slot, Function int
 }
 
-// Bridges returns the bridges that provide the buses 1, 2 and so on, up to the highest one that an interface of the valid definition d
+// Bridges returns the bridges that provide the buses 1, 2 and so on, up to the highest one that a device of the valid definition d
 // uses. The firmware numbers buses depth first, in the order of the bridges' positions. The bridges take the lowest free positions, so
 // that those which a hypervisor adds do not change the numbers.
 func Bridges(d Definition) []Bridge {
@@ -37,6 +41,7 @@ func Bridges(d Definition) []Bridge {
 	}
 	next := (firstSlot(d) + 1) * pciFunctions // slot and function on bus 0; the first slot is for the display
 	dmiBus := 0
+	devices := placedDevices(d)
 	var bridges []Bridge
 	for i, kind := range kinds {
 		b := Bridge{Kind: kind}
@@ -46,7 +51,7 @@ func Bridges(d Definition) []Bridge {
 		case kind == api.BridgePCI && dmiBus > 0:
 			b.Bus, b.Slot = dmiBus, i+1-dmiBus
 		default:
-			for slices.ContainsFunc(d.NICs, func(n NIC) bool { return n.PCI == api.PCIPosition{Slot: next / pciFunctions} }) {
+			for slices.ContainsFunc(devices, func(x placedDevice) bool { return x.position == api.PCIPosition{Slot: next / pciFunctions} }) {
 				next += pciFunctions
 			}
 			b.Slot, b.Function = next/pciFunctions, next%pciFunctions
@@ -68,20 +73,48 @@ func firstSlot(d Definition) int {
 	return 2
 }
 
+// placedDevice is an interface, a virtio disk or a disk controller that has a position.
+type placedDevice struct {
+	field    string // such as nics[0].pci
+	position api.PCIPosition
+}
+
+func placedDevices(d Definition) (devices []placedDevice) {
+	for i, nic := range d.NICs {
+		if nic.PCI != (api.PCIPosition{}) {
+			devices = append(devices, placedDevice{fmt.Sprintf("nics[%d].pci", i), nic.PCI})
+		}
+	}
+	for i, disk := range d.Disks {
+		builtIn := disk.Bus == api.BusSATA && disk.PCI == BuiltInSATA && Chipset(d) == api.ChipsetQ35
+		listed := slices.ContainsFunc(d.Disks[:i], func(x Disk) bool { return shareController(x, disk) })
+		if IsPlaced(disk) && !builtIn && !listed {
+			devices = append(devices, placedDevice{fmt.Sprintf("disks[%d].pci", i), disk.PCI})
+		}
+	}
+	return devices
+}
+
 // busKinds returns the kinds of the bridges of the buses 1, 2 and so on, or an error if no machine has the positions of d.
 func busKinds(d Definition) ([]api.PCIBridge, *fieldError) {
 	var c checker
 	q35, last := Chipset(d) == api.ChipsetQ35, 0
 	used := map[int]api.PCIBridge{}
-	for i, nic := range d.NICs {
-		field, p := fmt.Sprintf("nics[%d].pci", i), nic.PCI
-		if p == (api.PCIPosition{}) {
-			continue
-		}
+	fields := map[int]string{} // of a device on each bus
+	devices := placedDevices(d)
+	freeSlots := rootSlots - spareSlots
+	for i, device := range devices {
+		field, p := device.field, device.position
 		c.position(field, p, d)
-		c.require(!slices.ContainsFunc(d.NICs[:i], func(x NIC) bool { return x.PCI == p }), field, "slot %d of bus %d is used twice", p.Slot, p.Bus)
+		taken := slices.ContainsFunc(devices[:i], func(x placedDevice) bool { return x.position == p })
+		c.require(!taken, field, "slot %d of bus %d is used twice", p.Slot, p.Bus)
 		c.require(cmp.Or(used[p.Bus], p.Bridge) == p.Bridge, field, "bus %d has two kinds of bridge", p.Bus)
 		used[p.Bus], last = p.Bridge, max(last, p.Bus)
+		fields[p.Bus] = field
+		if p.Bus == 0 {
+			freeSlots--
+		}
+		c.require(last < freeSlots*pciFunctions, field, "bus 0 has too few free slots for the display and the bridges")
 	}
 	var kinds []api.PCIBridge
 	for bus := 1; bus <= last && c.err == nil; bus++ {
@@ -94,7 +127,7 @@ func busKinds(d Definition) ([]api.PCIBridge, *fieldError) {
 		case kind == "" || kind == api.BridgeRootPort:
 			kind = api.BridgeRootPort
 		case kind != api.BridgePCI || used[bus-1] != kind: // neighbouring PCI bridges share their parent
-			c.require(bus > 1 && used[bus-1] == "", "nics", "the %s of bus %d needs an unused bus before it", kind, bus)
+			c.require(bus > 1 && used[bus-1] == "", fields[bus], "the %s of bus %d needs an unused bus before it", kind, bus)
 		}
 		kinds = append(kinds, kind)
 	}

@@ -125,6 +125,7 @@ func (b *builder) proxmoxDisks(s settings) {
 		}
 		b.dropProperties(line, "disk "+key, drive, "file volume media serial wwn size format cache aio iothread discard detect_zeroes ssd queues backup replicate")
 		disk := Disk{Bus: bus, Boot: slices.Index(order, key) + 1, Serial: drive["serial"], WWN: drive["wwn"], BlockSize: 512}
+		disk.Discard = drive["discard"] == "on"
 		b.addDisk(line, disk, DiskSource{key, cmp.Or(drive["file"], drive["volume"])})
 	}
 	renumberBoot(b.Definition.Disks)

@@ -119,6 +119,7 @@ func (c *checker) disks(d Definition, bound bool) {
 		c.require(disk.Serial == "" || serialPattern.MatchString(disk.Serial), field+"serial", "%.40q is not 1 to 36 letters, digits and _.+-", disk.Serial)
 		c.require(disk.ID == "" || diskIDPattern.MatchString(disk.ID), field+"id", "%.40q is not 12 hexadecimal digits in lower case", disk.ID)
 		c.require(validWWN(disk), field+"wwn", "%.40q must have 16 hexadecimal digits, and needs the bus scsi or ide", disk.WWN)
+		c.driveAddress(field, disk, earlier)
 		c.sectorSize(field+"block_size", disk.BlockSize)
 		c.sectorSize(field+"physical_block_size", disk.PhysicalBlockSize)
 		c.require(disk.PhysicalBlockSize == 0 || disk.PhysicalBlockSize >= disk.BlockSize, field+"physical_block_size", "it is smaller than the logical sector size")

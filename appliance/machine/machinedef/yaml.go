@@ -38,6 +38,11 @@ type yamlDisk struct {
 	WWN               string      `yaml:"wwn,omitempty"`
 	ID                string      `yaml:"id,omitempty"`
 	Encrypted         bool        `yaml:"encrypted,omitempty"`
+
+	Discard bool            `yaml:"discard,omitempty"`
+	PCI     api.PCIPosition `yaml:"pci,omitempty,flow"`
+	Target  int             `yaml:"target,omitempty"`
+	Unit    int             `yaml:"unit,omitempty"`
 }
 
 type yamlNIC struct {

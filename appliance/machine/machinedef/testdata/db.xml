@@ -12,7 +12,7 @@
   <devices>
     <emulator>/usr/bin/qemu-system-x86_64</emulator>
     <disk type='file' device='cdrom'>
-      <target dev='sdc' bus='sata'/>
+      <source file='/srv/tools.iso'/><target dev='sdc' bus='sata'/>
       <boot order='1'/>
     </disk>
     <disk type='block' device='disk'>
