@@ -133,7 +133,6 @@ func (n *Node) openPort() (err error) {
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
-	o.ReserveBytes = store.Reserve(o.DataDir, o.ReserveBytes)
 	n.port, n.peers = port.New(ln, o.TLS, self.Cluster, o.AuthorityCertificate, n.log), port.NewPeers(o.TLS)
 	n.raft = consensus.New(n.ctx, n.folder, n.port, consensus.Options{
 		Identity: self, Address: cmp.Or(o.Advertise, ln.Addr().String()), TLS: o.TLS, Bootstrap: o.Bootstrap, Join: o.Join,

@@ -63,7 +63,7 @@ type Options struct {
 	ReplicationFactor int   // for a cluster created here; default 3
 	KeepLast          int   // unnamed points kept by new groups of a cluster created here; default: DefaultRule; -1: all
 	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
-	ReserveBytes      int64 // free space that packs leave, at most an eighth of the file system; 0: no reserve at all
+	ReserveBytes      int64 // free space at which new packs are refused (see package reserve); 0: no reserve at all
 
 	// Writeback paces the writes of packs and standby disks that share a disk with a gateway in the same process. It may be nil.
 	Writeback *writeback.Pacer

@@ -52,8 +52,5 @@ func OpenKeyRing(ctx context.Context, dataDir string, e Encryption, rewrap bool,
 	return store.OpenKeyRing(ctx, dataDir, e, rewrap, log)
 }
 
-// Reserve returns how many bytes a node with the given Options.ReserveBytes leaves free on the file system of dir.
-func Reserve(dir string, reserveBytes int64) int64 { return store.Reserve(dir, reserveBytes) }
-
 // BucketAdvice returns the remedy for an error from Node.BucketErr.
 func BucketAdvice(err error) string { return cloud.Advice(err) }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/raftstore/keys"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/replicate/pack"
@@ -261,8 +262,7 @@ func (s *Store) removeFile(id pack.ID, encrypted bool) {
 	}
 }
 
-// smallPack is the size in bytes up to which a pack may use half of the reserve. Such a pack may carry discards from
-// hosts, which free space.
+// smallPack is the size in bytes up to which a pack counts as one of reserve.SmallPacks.
 const smallPack = 64 << 10
 
 func (s *Store) room(n int64) error {
@@ -276,10 +276,11 @@ func (s *Store) room(n int64) error {
 	if err != nil {
 		return nil // if usage is unknown, rely on ENOSPC
 	}
-	keep := s.opt.ReserveBytes
+	writer := reserve.NewPacks
 	if n <= smallPack {
-		keep /= 2
+		writer = reserve.SmallPacks
 	}
+	keep := writer.Leaves(s.opt.ReserveBytes)
 	if avail := int64(min(usage.AvailBytes, 1<<62)); avail-n < keep {
 		return fmt.Errorf("%w: %d bytes free, %d are kept in reserve", ErrFull, avail, keep)
 	}

@@ -118,7 +118,7 @@ func TestFull(t *testing.T) {
 		}
 	}
 	put(reserve, big, false)
-	put(reserve/2, small, false)
+	put(reserve/8*7, small, false)
 	put(reserve, small, true)
 	put(2*reserve, big, true)
 }

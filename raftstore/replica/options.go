@@ -48,7 +48,7 @@ type Options struct {
 	Nice        int                  // if positive, background work runs on its own threads with this niceness
 	MemoryBytes int64                // for caches, the index and points being ingested; default 256 MiB, at least 96 MiB
 
-	ReserveBytes int64         // disk space that new points must leave free
+	ReserveBytes int64         // the file system's reserve
 	RepackAfter  time.Duration // idle time before lightly compressed data is recompressed to free space; default 30 s
 	ColdAfter    time.Duration // age at which a store pack is deduplicated and fully compressed; default DefaultColdAfter
 

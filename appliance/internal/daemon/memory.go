@@ -68,7 +68,3 @@ func (m Memory) runtimeBytes(cgo bool) int64 {
 	}
 	return m.Total - programBytes
 }
-
-// PackReserve is the space that packs leave free on a node's disk, so that the Raft log can still be written. A full node refuses
-// packs but remains a member.
-const PackReserve = 128 << 20

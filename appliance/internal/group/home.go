@@ -13,7 +13,6 @@ import (
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/intercept/ident"
-	"github.com/weirstor/weir/raftstore"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 )
@@ -88,7 +87,7 @@ const volumeHeadroom = 32 << 20
 func (g *Home) PathOptions() intercept.Options {
 	var leave int64
 	if g.Proc.Role == api.RoleAll { // the local store must keep working on a full disk, so that discards free space in it too
-		leave = raftstore.Reserve(g.Proc.Config.Data, daemon.PackReserve) + volumeHeadroom
+		leave = g.Proc.PackReserve() + volumeHeadroom
 	}
 	return intercept.Options{
 		FS: g.Proc.Files.FS(), LeaveBytes: leave,

@@ -50,7 +50,7 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 	opt := raftstore.Options{
 		Name: l.Identity.Name, DataDir: filepath.Join(s.proc.Config.Data, "provider"),
 		Listen: s.proc.Config.Listen, Advertise: address, TLS: l.TLS(),
-		MemoryBytes: s.proc.Memory.Node, ReserveBytes: daemon.PackReserve, ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
+		MemoryBytes: s.proc.Memory.Node, ReserveBytes: s.proc.PackReserve(), ScrubEvery: time.Duration(s.proc.Config.ScrubEvery),
 		DiskPlace: func(path string) error {
 			return cmp.Or(s.proc.CheckOutsideData(config.Disk{Place: path}), s.Seeds.CheckNotSeed(path))
 		},

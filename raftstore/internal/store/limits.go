@@ -174,28 +174,12 @@ func DiskSpace(dir string) (size, free uint64) {
 	return st.Blocks * uint64(st.Bsize), st.Bavail * uint64(st.Bsize)
 }
 
-// Limits of the reserve of free space and of the segments of the Raft log. The log keeps back another 9/8 of a segment.
+// Limits of the segments of the Raft log. The log keeps back another 9/8 of a segment.
 const (
-	reserveDivisor  = 8 // the reserve is at most the size of the file system divided by this
 	segmentDivisor  = 8 // a segment is the reserve divided by this
 	segmentBytesMin = 1 << 20
 	segmentBytesMax = 16 << 20
 )
-
-// reserveOf limits the wanted reserve to a fraction of the file system, so that a small disk still has space for data. A
-// size of 0 means unknown.
-func reserveOf(want int64, size uint64) int64 {
-	if size == 0 {
-		return want
-	}
-	return min(want, int64(size/reserveDivisor))
-}
-
-// Reserve returns how many bytes a node that wants reserveBytes leaves free on the file system of dir.
-func Reserve(dir string, reserveBytes int64) int64 {
-	size, _ := DiskSpace(dir)
-	return reserveOf(reserveBytes, size)
-}
 
 // SegmentBytes returns the size of the Raft log's segments for a node with the given reserve.
 func SegmentBytes(reserve int64) int {

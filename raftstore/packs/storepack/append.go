@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirstor/weir/intercept/durable"
+	"github.com/weirstor/weir/intercept/vfs/reserve"
 	"github.com/weirstor/weir/replicate/pack"
 )
 
@@ -169,12 +170,13 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	return refs, batch, nil
 }
 
-// room returns ErrFull if writing n bytes would use up the reserve.
+// room returns ErrFull if writing n bytes would use more than the writer's part of the reserve.
 func (s *Store) room(n int64, frees bool) error {
-	keep := s.opt.ReserveBytes
+	writer := reserve.Ingestion
 	if frees {
-		keep /= 2
+		writer = reserve.Compaction
 	}
+	keep := writer.Leaves(s.opt.ReserveBytes)
 	if keep <= 0 {
 		return nil
 	}

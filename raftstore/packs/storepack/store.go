@@ -41,8 +41,7 @@ type Options struct {
 	Remote     Remote     // the bucket; nil if there is none
 	Logger     *slog.Logger
 
-	// ReserveBytes is the file system space that Append leaves free, so that the node can keep running and can reclaim
-	// space. A Builder with Frees set may use half of it.
+	// ReserveBytes is the file system's reserve. Append uses it as reserve.Ingestion, or as reserve.Compaction for a Builder with Frees set.
 	ReserveBytes int64
 }
 

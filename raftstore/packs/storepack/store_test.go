@@ -324,7 +324,7 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: d.avail}, nil
 }
 
-// Frames that would use the reserve are refused unless they free space. Both kinds are accepted again when there is space.
+// Ingestion continues where new packs stop, and compaction where ingestion stops. Both resume when there is space.
 func TestReserve(t *testing.T) {
 	const keep = 1 << 20
 	disk := &smallDisk{FS: vfs.NewMem()}
@@ -334,7 +334,7 @@ func TestReserve(t *testing.T) {
 		avail       uint64
 		plain, free error
 	}{
-		{2 * keep, nil, nil}, {keep + 100, ErrFull, nil}, {keep / 2, ErrFull, ErrFull}, {0, ErrFull, ErrFull}, {2 * keep, nil, nil},
+		{keep / 8 * 7, nil, nil}, {keep / 4 * 3, ErrFull, nil}, {keep / 2, ErrFull, ErrFull}, {0, ErrFull, ErrFull}, {2 * keep, nil, nil},
 	} {
 		disk.avail = c.avail
 		for frees, want := range map[bool]error{false: c.plain, true: c.free} {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/group"
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Compactor rewrites store packs that are mostly dead, that have become cold, or that are lightly compressed while space is short. It
@@ -41,11 +42,15 @@ func (c *Compactor) Signal() {
 	}
 }
 
+// fullRetry spaces out the rounds while compaction finds no free space.
+var fullRetry = backoff.Policy{First: time.Second, Max: 15 * time.Second}
+
 // Run compacts packs until the store is closed.
 func (c *Compactor) Run() {
 	c.s.LowerPriority()
 	var again <-chan time.Time
 	var nextRepack time.Time
+	var retry time.Duration
 	for {
 		select {
 		case <-c.s.Ctx.Done():
@@ -59,6 +64,12 @@ func (c *Compactor) Run() {
 		if wait <= 0 {
 			wait, repackErr = c.Repack(c.s.Ctx)
 			nextRepack = time.Now().Add(min(wait, repackPause*time.Since(began)))
+		}
+		if errors.Is(err, errkind.Full) { // nothing signals that space has become free
+			retry = fullRetry.Next(retry)
+			wait = retry
+		} else {
+			retry = 0
 		}
 		if again = nil; wait > 0 {
 			again = time.After(wait)
@@ -104,10 +115,13 @@ func (c *Compactor) compactAll(ctx context.Context, victims []uint32, proceed fu
 			live, deleteErr := c.s.Index.Packs.Usage(no).Live, c.deleter.DeleteDead()
 			mu.Lock()
 			errs = append(errs, err, deleteErr)
-			if live > 0 {
+			if live > 0 && !errors.Is(err, errkind.Full) {
 				c.stuck[no] = live
 			}
 			mu.Unlock()
+			if errors.Is(err, errkind.Full) { // the next round begins with the pack that needs the least space
+				return
+			}
 			if !pause(ctx, began) || !proceed() {
 				return
 			}
