@@ -18,7 +18,7 @@ type Head struct {
 	Gateway ident.UUID // the owner; zero if the provider does not report it
 	Name    string     // the owner's name
 
-	// Readable is the newest point that can be read, if damage at the provider makes Point unreadable. Otherwise it is zero.
+	// Readable is the newest point that can be read, if the provider cannot ingest Point. Otherwise it is zero.
 	Readable RetainedPoint
 }
 
@@ -58,7 +58,7 @@ func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 		if h.Point, err = rpc.ToPoint(g.GetHead()); err == nil {
 			h.Volumes, err = toVolumes(g.GetVolumes())
 		}
-		if s := g.GetStuck(); err == nil && s.GetKnown() >= g.GetNumber() && s.GetNumber() < g.GetNumber() && s.GetBase() != nil {
+		if s := g.Obstacle(); err == nil && s.GetBase() != nil {
 			h.Readable, err = RetainedPointOf(&rpc.PointInfo{Point: s.GetBase(), Volumes: s.GetVolumes()})
 		}
 		return h, err

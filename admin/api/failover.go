@@ -33,7 +33,7 @@ type Failover struct {
 
 	Served *Served `json:"served,omitempty" doc:"the gateway that serves the volumes at the standby site"`
 
-	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage"`
+	Unreadable uint64 `json:"unreadable_points,omitempty" doc:"the number of later points, which no node can read because of damage or a full disk"`
 	Suspect    bool   `json:"suspect,omitempty" doc:"a later comparison found that the point may differ from the protected machine"`
 
 	Disks   []Disk   `json:"disks" doc:"the disks from which the machines start, one for each volume"`

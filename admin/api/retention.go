@@ -88,4 +88,5 @@ type RetentionPlan struct {
 	Default   bool       `json:"default,omitempty" doc:"the rule is the cluster's default, and changes with it"`
 	Drops     []Snapshot `json:"drops" doc:"points that the rule does not keep, oldest first; they are deleted within seconds once the rule is set"`
 	Unlisted  int        `json:"unlisted,omitempty" doc:"further points that the rule does not keep"`
+	Locked    uint32     `json:"locked_by_minimum,omitempty" doc:"for a new rule: the points that the minimum retention keeps, whatever the rule is"`
 }

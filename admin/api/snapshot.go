@@ -14,6 +14,7 @@ type Snapshot struct {
 	PackBytes uint64           `json:"pack_bytes" doc:"bytes of the packs that made the point"`
 	Volumes   []SnapshotVolume `json:"volumes"`
 	Lost      bool             `json:"lost,omitempty" doc:"no provider node could store the point, so it cannot be read"`
+	Stalled   bool             `json:"stalled,omitempty" doc:"no provider node can store the point at present, usually for lack of space; it cannot be read until one does"`
 	Damaged   bool             `json:"damaged,omitempty" doc:"a scrub found blocks of the point that it could not repair; the others can be read"`
 	Suspect   bool             `json:"suspect,omitempty" doc:"the point may differ from the protected machine"`
 

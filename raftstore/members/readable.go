@@ -19,14 +19,45 @@ type Readability []*peer.GroupReport
 
 // Stuck returns nil unless damage keeps every reachable replica from ingesting the next point. The result describes the
 // replica that has got furthest.
-func (r Readability) Stuck() *rpc.Stuck {
+func (r Readability) Stuck() *rpc.Stuck { return r.furthest((*peer.GroupReport).GetStuck) }
+
+// Stalled is like Stuck, if at least one of the replicas fails for another reason than damage, such as a full disk. The later points
+// become readable when that ends.
+func (r Readability) Stalled() *rpc.Stuck {
+	if !slices.ContainsFunc(r, isStalled) {
+		return nil
+	}
+	return r.furthest(func(m *peer.GroupReport) []byte {
+		if isStalled(m) {
+			return m.GetStalled()
+		}
+		return m.GetStuck()
+	})
+}
+
+func isStalled(m *peer.GroupReport) bool { return len(m.GetStalled()) > 0 }
+
+// StalledReplicas returns those of the replicas' names that are stalled before a point that another replica has verified.
+func (r Readability) StalledReplicas(names []string) (stalled []string) {
+	for i, m := range r {
+		isAhead := func(other *peer.GroupReport) bool { return other.GetVerified() > m.GetVerified() }
+		if isStalled(m) && slices.ContainsFunc(r, isAhead) {
+			stalled = append(stalled, names[i])
+		}
+	}
+	return stalled
+}
+
+// furthest decodes an rpc.Stuck from the report of each reachable replica, and returns the one with the newest base. It returns nil if
+// a report has none.
+func (r Readability) furthest(encoded func(*peer.GroupReport) []byte) *rpc.Stuck {
 	var best *rpc.Stuck
 	for _, m := range r {
 		if m == nil {
 			continue
 		}
 		s := &rpc.Stuck{}
-		if len(m.GetStuck()) == 0 || proto.Unmarshal(m.GetStuck(), s) != nil {
+		if len(encoded(m)) == 0 || proto.Unmarshal(encoded(m), s) != nil {
 			return nil
 		}
 		if best == nil {

@@ -756,6 +756,7 @@ type GroupReport struct {
 	WaitingMs     int64                  `protobuf:"varint,9,opt,name=waiting_ms,json=waitingMs,proto3" json:"waiting_ms,omitempty"` // how long the next point has waited to be ingested
 	Damaged       []*Gap                 `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`                      // points in which the last scrub could not repair a range, as ranges of point ends, not point numbers
 	Lost          [][]byte               `protobuf:"bytes,11,rep,name=lost,proto3" json:"lost,omitempty"`                            // the first lost ranges of the newest verified point, each an encoded LostRange
+	Stalled       []byte                 `protobuf:"bytes,12,opt,name=stalled,proto3" json:"stalled,omitempty"`                      // like stuck, if ingestion keeps failing for another reason than damage
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -863,6 +864,13 @@ func (x *GroupReport) GetDamaged() []*Gap {
 func (x *GroupReport) GetLost() [][]byte {
 	if x != nil {
 		return x.Lost
+	}
+	return nil
+}
+
+func (x *GroupReport) GetStalled() []byte {
+	if x != nil {
+		return x.Stalled
 	}
 	return nil
 }
@@ -1354,7 +1362,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x04full\x18( \x01(\bR\x04full\x12!\n" +
 	"\fbucket_error\x18) \x01(\tR\vbucketError\x12#\n" +
 	"\rbucket_advice\x18* \x01(\tR\fbucketAdviceB\x0e\n" +
-	"\f_listened_ms\"\xac\x02\n" +
+	"\f_listened_ms\"\xc6\x02\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x1a\n" +
 	"\bverified\x18\x02 \x01(\x04R\bverified\x12\x16\n" +
@@ -1368,7 +1376,8 @@ const file_peer_proto_rawDesc = "" +
 	"waiting_ms\x18\t \x01(\x03R\twaitingMs\x12&\n" +
 	"\adamaged\x18\n" +
 	" \x03(\v2\f.weir.v1.GapR\adamaged\x12\x12\n" +
-	"\x04lost\x18\v \x03(\fR\x04lost\"/\n" +
+	"\x04lost\x18\v \x03(\fR\x04lost\x12\x18\n" +
+	"\astalled\x18\f \x01(\fR\astalled\"/\n" +
 	"\x03Gap\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\"a\n" +

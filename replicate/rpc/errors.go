@@ -32,6 +32,7 @@ var (
 	ErrBadRequest        = errkind.Invalid.Errorf("bad request")
 	ErrDamaged           = errkind.Damaged.Errorf("stored data is damaged")
 	ErrLost              = errkind.Damaged.Errorf("the recovery point is lost")
+	ErrStalled           = errkind.Unavailable.Errorf("the recovery point cannot be read at present")
 	ErrFull              = errkind.Full.Errorf("no space left on the provider")
 	ErrQuota             = errors.New("the group is at its quota")
 	ErrNotIngested       = errkind.NotHere.Errorf("this node does not hold the point yet")
@@ -65,6 +66,7 @@ var reasons = []struct {
 	{ErrExists, "EXISTS", codes.AlreadyExists},
 	{ErrBadRequest, "BAD_REQUEST", codes.InvalidArgument},
 	{ErrLost, "LOST", codes.DataLoss},
+	{ErrStalled, "STALLED", codes.FailedPrecondition},
 	{ErrDamaged, "DAMAGED", codes.DataLoss},
 	{ErrFull, "FULL", codes.ResourceExhausted},
 	{ErrQuota, "QUOTA", codes.ResourceExhausted},

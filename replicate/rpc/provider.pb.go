@@ -625,6 +625,7 @@ type Stuck struct {
 	Volumes       []*VolumeState         `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"` // the volumes at base
 	Known         uint64                 `protobuf:"varint,5,opt,name=known,proto3" json:"known,omitempty"`    // number of the newest commit that all of these replicas have queued
 	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Full          bool                   `protobuf:"varint,7,opt,name=full,proto3" json:"full,omitempty"` // only in GroupStatus.stalled: the reason is a lack of space
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -699,6 +700,13 @@ func (x *Stuck) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Stuck) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
 }
 
 type HavePacksRequest struct {
@@ -1131,6 +1139,7 @@ type PointInfo struct {
 	MinimumOnly   bool                   `protobuf:"varint,9,opt,name=minimum_only,json=minimumOnly,proto3" json:"minimum_only,omitempty"`       // the point is locked by the cluster's minimum retention, and its group has no lock of its own
 	Lost          bool                   `protobuf:"varint,30,opt,name=lost,proto3" json:"lost,omitempty"`                                       // no replica stores the point, and none can ingest it
 	Damaged       bool                   `protobuf:"varint,31,opt,name=damaged,proto3" json:"damaged,omitempty"`                                 // on every replica that stores the point, the last scrub found a range that it could not repair
+	Stalled       bool                   `protobuf:"varint,32,opt,name=stalled,proto3" json:"stalled,omitempty"`                                 // the point cannot be read at present; see GroupStatus.stalled
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1238,6 +1247,13 @@ func (x *PointInfo) GetLost() bool {
 func (x *PointInfo) GetDamaged() bool {
 	if x != nil {
 		return x.Damaged
+	}
+	return false
+}
+
+func (x *PointInfo) GetStalled() bool {
+	if x != nil {
+		return x.Stalled
 	}
 	return false
 }
@@ -3970,31 +3986,35 @@ func (x *RefusedDeletion) GetTime() int64 {
 }
 
 type GroupStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Head          *Point                 `protobuf:"bytes,3,opt,name=head,proto3" json:"head,omitempty"`
-	Number        uint64                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
-	Term          uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
-	GatewayName   string                 `protobuf:"bytes,6,opt,name=gateway_name,json=gatewayName,proto3" json:"gateway_name,omitempty"`
-	KeepLast      uint32                 `protobuf:"varint,7,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
-	Points        uint64                 `protobuf:"varint,8,opt,name=points,proto3" json:"points,omitempty"`
-	Volumes       []*VolumeState         `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	Replicas      []string               `protobuf:"bytes,10,rep,name=replicas,proto3" json:"replicas,omitempty"` // node names
-	Verified      *Point                 `protobuf:"bytes,11,opt,name=verified,proto3" json:"verified,omitempty"` // newest point that the answering node has verified
-	IngestError   string                 `protobuf:"bytes,12,opt,name=ingest_error,json=ingestError,proto3" json:"ingest_error,omitempty"`
-	QuotaBytes    uint64                 `protobuf:"varint,13,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // limit on the size of the group's store packs on each replica; 0: no quota
-	HeldBytes     uint64                 `protobuf:"varint,14,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`    // size of the group's store packs: the largest value among the replicas that report one
-	Gateway       []byte                 `protobuf:"bytes,15,opt,name=gateway,proto3" json:"gateway,omitempty"`                          // UUID to which the group's session was granted; it identifies a gateway's data directory or a cutover
-	Kept          *Kept                  `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
-	Contact       *Contact               `protobuf:"bytes,50,opt,name=contact,proto3" json:"contact,omitempty"`                    // the cluster's contact with the group's gateway
-	HeadTime      int64                  `protobuf:"varint,51,opt,name=head_time,json=headTime,proto3" json:"head_time,omitempty"` // Unix nanoseconds; 0: there is no head
-	Stuck         *Stuck                 `protobuf:"bytes,70,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	UnverifiedMs  int64                  `protobuf:"varint,71,opt,name=unverified_ms,json=unverifiedMs,proto3" json:"unverified_ms,omitempty"` // how long the oldest point that no replica has verified has waited; 0: less than 10 s
-	Lost          []*LostRange           `protobuf:"bytes,72,rep,name=lost,proto3" json:"lost,omitempty"`                                      // the first lost ranges of the newest verified point
-	Machine       *MachineRecord         `protobuf:"bytes,80,opt,name=machine,proto3" json:"machine,omitempty"`                                // absent: there is none, the caller may not see it, or see StatusRequest.known_machines
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Group       []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Head        *Point                 `protobuf:"bytes,3,opt,name=head,proto3" json:"head,omitempty"`
+	Number      uint64                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	Term        uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	GatewayName string                 `protobuf:"bytes,6,opt,name=gateway_name,json=gatewayName,proto3" json:"gateway_name,omitempty"`
+	KeepLast    uint32                 `protobuf:"varint,7,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
+	Points      uint64                 `protobuf:"varint,8,opt,name=points,proto3" json:"points,omitempty"`
+	Volumes     []*VolumeState         `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Replicas    []string               `protobuf:"bytes,10,rep,name=replicas,proto3" json:"replicas,omitempty"` // node names
+	Verified    *Point                 `protobuf:"bytes,11,opt,name=verified,proto3" json:"verified,omitempty"` // newest point that the answering node has verified
+	IngestError string                 `protobuf:"bytes,12,opt,name=ingest_error,json=ingestError,proto3" json:"ingest_error,omitempty"`
+	QuotaBytes  uint64                 `protobuf:"varint,13,opt,name=quota_bytes,json=quotaBytes,proto3" json:"quota_bytes,omitempty"` // limit on the size of the group's store packs on each replica; 0: no quota
+	HeldBytes   uint64                 `protobuf:"varint,14,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`    // size of the group's store packs: the largest value among the replicas that report one
+	Gateway     []byte                 `protobuf:"bytes,15,opt,name=gateway,proto3" json:"gateway,omitempty"`                          // UUID to which the group's session was granted; it identifies a gateway's data directory or a cutover
+	Kept        *Kept                  `protobuf:"bytes,30,opt,name=kept,proto3" json:"kept,omitempty"`
+	Contact     *Contact               `protobuf:"bytes,50,opt,name=contact,proto3" json:"contact,omitempty"`                    // the cluster's contact with the group's gateway
+	HeadTime    int64                  `protobuf:"varint,51,opt,name=head_time,json=headTime,proto3" json:"head_time,omitempty"` // Unix nanoseconds; 0: there is no head
+	Stuck       *Stuck                 `protobuf:"bytes,70,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// Set instead of stuck if every reachable replica keeps failing to ingest the next point, and not only because of damage. The later
+	// points become readable when the cause ends, so the gateway sends no resync commit. Absent from nodes before release 0.6.0.
+	Stalled         *Stuck         `protobuf:"bytes,73,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	StalledReplicas []string       `protobuf:"bytes,74,rep,name=stalled_replicas,json=stalledReplicas,proto3" json:"stalled_replicas,omitempty"` // the replicas that keep failing to ingest a point that another replica has verified
+	UnverifiedMs    int64          `protobuf:"varint,71,opt,name=unverified_ms,json=unverifiedMs,proto3" json:"unverified_ms,omitempty"`         // how long the oldest point that no replica has verified has waited; 0: less than 10 s
+	Lost            []*LostRange   `protobuf:"bytes,72,rep,name=lost,proto3" json:"lost,omitempty"`                                              // the first lost ranges of the newest verified point
+	Machine         *MachineRecord `protobuf:"bytes,80,opt,name=machine,proto3" json:"machine,omitempty"`                                        // absent: there is none, the caller may not see it, or see StatusRequest.known_machines
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GroupStatus) Reset() {
@@ -4156,6 +4176,20 @@ func (x *GroupStatus) GetHeadTime() int64 {
 func (x *GroupStatus) GetStuck() *Stuck {
 	if x != nil {
 		return x.Stuck
+	}
+	return nil
+}
+
+func (x *GroupStatus) GetStalled() *Stuck {
+	if x != nil {
+		return x.Stalled
+	}
+	return nil
+}
+
+func (x *GroupStatus) GetStalledReplicas() []string {
+	if x != nil {
+		return x.StalledReplicas
 	}
 	return nil
 }
@@ -5256,14 +5290,15 @@ const file_provider_proto_rawDesc = "" +
 	"\avolumes\x18\x04 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x1d\n" +
 	"\n" +
 	"format_max\x18\x05 \x01(\rR\tformatMax\x12$\n" +
-	"\x05stuck\x18\x06 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"\xb5\x01\n" +
+	"\x05stuck\x18\x06 \x01(\v2\x0e.weir.v1.StuckR\x05stuck\"\xc9\x01\n" +
 	"\x05Stuck\x12\"\n" +
 	"\x04base\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x04base\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12.\n" +
 	"\avolumes\x18\x04 \x03(\v2\x14.weir.v1.VolumeStateR\avolumes\x12\x14\n" +
 	"\x05known\x18\x05 \x01(\x04R\x05known\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\xc9\x01\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04full\x18\a \x01(\bR\x04full\"\xc9\x01\n" +
 	"\x10HavePacksRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12&\n" +
@@ -5295,7 +5330,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x0erecord_version\x18\x04 \x01(\x04R\rrecordVersion\"@\n" +
 	"\x10DeleteGroupReply\x12\x16\n" +
 	"\x06points\x18\x01 \x01(\x04R\x06points\x12\x14\n" +
-	"\x05named\x18\x02 \x01(\x04R\x05named\"\xd4\x02\n" +
+	"\x05named\x18\x02 \x01(\x04R\x05named\"\xee\x02\n" +
 	"\tPointInfo\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x12\n" +
@@ -5308,7 +5343,8 @@ const file_provider_proto_rawDesc = "" +
 	"\x0elocked_seconds\x18\b \x01(\x04R\rlockedSeconds\x12!\n" +
 	"\fminimum_only\x18\t \x01(\bR\vminimumOnly\x12\x12\n" +
 	"\x04lost\x18\x1e \x01(\bR\x04lost\x12\x18\n" +
-	"\adamaged\x18\x1f \x01(\bR\adamaged\"\xb1\x01\n" +
+	"\adamaged\x18\x1f \x01(\bR\adamaged\x12\x18\n" +
+	"\astalled\x18  \x01(\bR\astalled\"\xb1\x01\n" +
 	"\rPointsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
@@ -5533,7 +5569,7 @@ const file_provider_proto_rawDesc = "" +
 	"\x0fRefusedDeletion\x12\x18\n" +
 	"\agateway\x18\x01 \x01(\tR\agateway\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x12\n" +
-	"\x04time\x18\x03 \x01(\x03R\x04time\"\xe5\x05\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\"\xba\x06\n" +
 	"\vGroupStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\"\n" +
@@ -5556,7 +5592,9 @@ const file_provider_proto_rawDesc = "" +
 	"\x04kept\x18\x1e \x01(\v2\r.weir.v1.KeptR\x04kept\x12*\n" +
 	"\acontact\x182 \x01(\v2\x10.weir.v1.ContactR\acontact\x12\x1b\n" +
 	"\thead_time\x183 \x01(\x03R\bheadTime\x12$\n" +
-	"\x05stuck\x18F \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12#\n" +
+	"\x05stuck\x18F \x01(\v2\x0e.weir.v1.StuckR\x05stuck\x12(\n" +
+	"\astalled\x18I \x01(\v2\x0e.weir.v1.StuckR\astalled\x12)\n" +
+	"\x10stalled_replicas\x18J \x03(\tR\x0fstalledReplicas\x12#\n" +
 	"\runverified_ms\x18G \x01(\x03R\funverifiedMs\x12&\n" +
 	"\x04lost\x18H \x03(\v2\x12.weir.v1.LostRangeR\x04lost\x120\n" +
 	"\amachine\x18P \x01(\v2\x16.weir.v1.MachineRecordR\amachine\"S\n" +
@@ -5811,67 +5849,68 @@ var file_provider_proto_depIdxs = []int32{
 	51, // 52: weir.v1.GroupStatus.kept:type_name -> weir.v1.Kept
 	55, // 53: weir.v1.GroupStatus.contact:type_name -> weir.v1.Contact
 	7,  // 54: weir.v1.GroupStatus.stuck:type_name -> weir.v1.Stuck
-	54, // 55: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
-	69, // 56: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
-	58, // 57: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
-	57, // 58: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
-	59, // 59: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
-	58, // 60: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
-	49, // 61: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
-	53, // 62: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
-	70, // 63: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
-	67, // 64: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
-	21, // 65: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
-	68, // 66: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
-	4,  // 67: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
-	8,  // 68: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
-	10, // 69: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
-	12, // 70: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
-	71, // 71: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
-	72, // 72: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
-	15, // 73: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
-	17, // 74: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
-	19, // 75: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
-	22, // 76: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
-	24, // 77: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
-	27, // 78: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
-	29, // 79: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
-	31, // 80: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
-	33, // 81: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
-	39, // 82: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
-	41, // 83: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
-	43, // 84: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
-	47, // 85: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
-	56, // 86: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
-	61, // 87: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
-	63, // 88: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
-	6,  // 89: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
-	9,  // 90: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
-	11, // 91: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
-	13, // 92: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
-	73, // 93: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
-	74, // 94: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
-	16, // 95: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
-	18, // 96: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
-	20, // 97: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
-	23, // 98: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
-	25, // 99: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
-	28, // 100: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
-	30, // 101: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
-	32, // 102: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
-	36, // 103: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
-	40, // 104: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
-	42, // 105: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
-	46, // 106: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
-	48, // 107: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
-	60, // 108: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
-	62, // 109: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
-	64, // 110: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
-	89, // [89:111] is the sub-list for method output_type
-	67, // [67:89] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	7,  // 55: weir.v1.GroupStatus.stalled:type_name -> weir.v1.Stuck
+	54, // 56: weir.v1.GroupStatus.lost:type_name -> weir.v1.LostRange
+	69, // 57: weir.v1.GroupStatus.machine:type_name -> weir.v1.MachineRecord
+	58, // 58: weir.v1.Contact.policy:type_name -> weir.v1.GroupPolicy
+	57, // 59: weir.v1.StatusRequest.gateway:type_name -> weir.v1.GatewayReport
+	59, // 60: weir.v1.GatewayReport.more:type_name -> weir.v1.GroupLag
+	58, // 61: weir.v1.GatewayReport.policies:type_name -> weir.v1.GroupPolicy
+	49, // 62: weir.v1.StatusReply.nodes:type_name -> weir.v1.NodeStatus
+	53, // 63: weir.v1.StatusReply.groups:type_name -> weir.v1.GroupStatus
+	70, // 64: weir.v1.StatusReply.hosts:type_name -> weir.v1.HostRecord
+	67, // 65: weir.v1.StatusReply.defaults:type_name -> weir.v1.Defaults
+	21, // 66: weir.v1.Defaults.rule:type_name -> weir.v1.RetentionRule
+	68, // 67: weir.v1.Defaults.standby:type_name -> weir.v1.StandbyDefault
+	4,  // 68: weir.v1.Provider.OpenSession:input_type -> weir.v1.OpenSessionRequest
+	8,  // 69: weir.v1.Provider.HavePacks:input_type -> weir.v1.HavePacksRequest
+	10, // 70: weir.v1.Provider.Commit:input_type -> weir.v1.CommitRequest
+	12, // 71: weir.v1.Provider.DeleteGroup:input_type -> weir.v1.DeleteGroupRequest
+	71, // 72: weir.v1.Provider.ChangeMachine:input_type -> weir.v1.ChangeMachineRequest
+	72, // 73: weir.v1.Provider.ChangeHost:input_type -> weir.v1.ChangeHostRequest
+	15, // 74: weir.v1.Provider.Points:input_type -> weir.v1.PointsRequest
+	17, // 75: weir.v1.Provider.NamePoint:input_type -> weir.v1.NamePointRequest
+	19, // 76: weir.v1.Provider.DeletePoints:input_type -> weir.v1.DeletePointsRequest
+	22, // 77: weir.v1.Provider.SetRetention:input_type -> weir.v1.SetRetentionRequest
+	24, // 78: weir.v1.Provider.ReadPoint:input_type -> weir.v1.ReadPointRequest
+	27, // 79: weir.v1.Provider.PointExtents:input_type -> weir.v1.PointExtentsRequest
+	29, // 80: weir.v1.Provider.Leaves:input_type -> weir.v1.LeavesRequest
+	31, // 81: weir.v1.Provider.WaitPoint:input_type -> weir.v1.WaitPointRequest
+	33, // 82: weir.v1.Provider.ExplainPoint:input_type -> weir.v1.ExplainPointRequest
+	39, // 83: weir.v1.Provider.AddDisk:input_type -> weir.v1.AddDiskRequest
+	41, // 84: weir.v1.Provider.RemoveDisk:input_type -> weir.v1.RemoveDiskRequest
+	43, // 85: weir.v1.Provider.Disks:input_type -> weir.v1.DisksRequest
+	47, // 86: weir.v1.Provider.VerifyDisk:input_type -> weir.v1.VerifyDiskRequest
+	56, // 87: weir.v1.Provider.Status:input_type -> weir.v1.StatusRequest
+	61, // 88: weir.v1.Provider.Join:input_type -> weir.v1.JoinRequest
+	63, // 89: weir.v1.Provider.Remove:input_type -> weir.v1.RemoveRequest
+	6,  // 90: weir.v1.Provider.OpenSession:output_type -> weir.v1.OpenSessionReply
+	9,  // 91: weir.v1.Provider.HavePacks:output_type -> weir.v1.HavePacksReply
+	11, // 92: weir.v1.Provider.Commit:output_type -> weir.v1.CommitReply
+	13, // 93: weir.v1.Provider.DeleteGroup:output_type -> weir.v1.DeleteGroupReply
+	73, // 94: weir.v1.Provider.ChangeMachine:output_type -> weir.v1.ChangeMachineReply
+	74, // 95: weir.v1.Provider.ChangeHost:output_type -> weir.v1.ChangeHostReply
+	16, // 96: weir.v1.Provider.Points:output_type -> weir.v1.PointsReply
+	18, // 97: weir.v1.Provider.NamePoint:output_type -> weir.v1.NamePointReply
+	20, // 98: weir.v1.Provider.DeletePoints:output_type -> weir.v1.DeletePointsReply
+	23, // 99: weir.v1.Provider.SetRetention:output_type -> weir.v1.SetRetentionReply
+	25, // 100: weir.v1.Provider.ReadPoint:output_type -> weir.v1.ReadPointReply
+	28, // 101: weir.v1.Provider.PointExtents:output_type -> weir.v1.PointExtentsReply
+	30, // 102: weir.v1.Provider.Leaves:output_type -> weir.v1.LeavesReply
+	32, // 103: weir.v1.Provider.WaitPoint:output_type -> weir.v1.WaitPointReply
+	36, // 104: weir.v1.Provider.ExplainPoint:output_type -> weir.v1.ExplainPointReply
+	40, // 105: weir.v1.Provider.AddDisk:output_type -> weir.v1.AddDiskReply
+	42, // 106: weir.v1.Provider.RemoveDisk:output_type -> weir.v1.RemoveDiskReply
+	46, // 107: weir.v1.Provider.Disks:output_type -> weir.v1.DisksReply
+	48, // 108: weir.v1.Provider.VerifyDisk:output_type -> weir.v1.VerifyDiskReply
+	60, // 109: weir.v1.Provider.Status:output_type -> weir.v1.StatusReply
+	62, // 110: weir.v1.Provider.Join:output_type -> weir.v1.JoinReply
+	64, // 111: weir.v1.Provider.Remove:output_type -> weir.v1.RemoveReply
+	90, // [90:112] is the sub-list for method output_type
+	68, // [68:90] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_provider_proto_init() }

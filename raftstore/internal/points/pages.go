@@ -63,6 +63,7 @@ func (s *PointService) Points(ctx context.Context, r *rpc.PointsRequest) (*rpc.P
 		verified := s.local.Verified(g)
 		if _, err := consensus.Try(s.raft, func(st *meta.State) (struct{}, error) {
 			p.readable = s.reports.Readability(st, g)
+			p.stalled = p.readable.Stalled()
 			return struct{}{}, p.add(st, g, verified)
 		}); err != nil {
 			return nil, err
@@ -80,6 +81,7 @@ type page struct {
 	reply   *rpc.PointsReply
 
 	readable members.Readability // of the group that is being added
+	stalled  *rpc.Stuck          // from readable
 }
 
 func newPage(r *rpc.PointsRequest) *page {
@@ -144,6 +146,7 @@ func (p *page) put(st *meta.State, e meta.Entry, verified uint64) (fits bool, er
 	}
 	info.Lost, info.Damaged = p.readable.Lost(e.Number), p.readable.Damaged(e)
 	info.Verified = e.Number <= verified && !info.Lost
+	info.Stalled = p.stalled != nil && e.Number > max(p.stalled.GetNumber(), verified)
 	info.LockedSeconds = uint64(st.PointsOf(e.Point.Group).LockedFor(e.Number).Seconds())
 	info.MinimumOnly = info.LockedSeconds > 0 && st.PointsOf(e.Point.Group).MinimumOnly()
 	if p.request.GetBrief() {

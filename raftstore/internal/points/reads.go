@@ -212,23 +212,33 @@ func serveAt[Rep any](ctx context.Context, s *ReadService, m *rpc.Point, here fu
 		return none, err
 	}
 	rep, err := store.AskReplicas(ctx, s.remote, p, err, there)
-	if errors.Is(err, replica.ErrNoReplica) && s.isLost(ctx, p) { // the caller would retry for ever
-		return none, fmt.Errorf("%w: point %d was committed, but no node could store it; use an earlier or a later point", rpc.ErrLost, p.End)
+	if errors.Is(err, replica.ErrNotIngested) { // the caller would retry for ever
+		return none, s.explainMissing(ctx, p, err)
 	}
 	return rep, err
 }
 
-// isLost reports whether no replica will store the point p. It asks the other nodes only if this one is not about to ingest p.
-func (s *ReadService) isLost(ctx context.Context, p ident.Point) bool {
+// explainMissing replaces the error of a read if no replica is about to store the point p. It asks the other nodes only if this one
+// is not.
+func (s *ReadService) explainMissing(ctx context.Context, p ident.Point, missing error) error {
 	g, err := consensus.Try(s.raft, func(st *meta.State) (meta.Group, error) { return st.Group(p.Group) })
 	number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
 	if err != nil || number == 0 {
-		return false
+		return missing
 	}
-	if own := s.copies.MissingPoints(p.Group); own.Stuck == nil && len(own.Gaps) == 0 && slices.Contains(g.Replicas, s.raft.Name()) {
-		return false
+	own := s.copies.MissingPoints(p.Group)
+	advancing := own.Stuck == nil && own.Stalled == nil && len(own.Gaps) == 0
+	if advancing && slices.Contains(g.Replicas, s.raft.Name()) {
+		return missing
 	}
-	return s.reports.AskReadability(ctx, g).Lost(number)
+	replicas := s.reports.AskReadability(ctx, g)
+	if errors.Is(missing, replica.ErrNoReplica) && replicas.Lost(number) {
+		return fmt.Errorf("%w: point %d was committed, but no node could store it; use an earlier or a later point", rpc.ErrLost, p.End)
+	}
+	if stalled := replicas.Stalled(); stalled != nil && number > stalled.GetNumber() {
+		return fmt.Errorf("%w: no node has stored point %d, because %s; use an earlier point", rpc.ErrStalled, p.End, stalled.StallCause())
+	}
+	return missing
 }
 
 // explainMax limits the number of chunks in one reply.

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -26,6 +27,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // ReporterOptions configure a Reporter.
@@ -78,7 +80,11 @@ func (rp *Reporter) Local() *peer.ReportReply {
 	for _, g := range rp.store.LocalGroups() {
 		m := &peer.GroupReport{Group: g.UUID[:], Verified: rp.store.Verified(g), Pinned: pins[g], Held: rp.store.StoredBytes(g), Damaged: damaged[g]}
 		m.Lost = rp.lostOf(g).encoded
-		addLack(m, rp.store.Copies.MissingPoints(g))
+		missing := rp.store.Copies.MissingPoints(g)
+		addLack(m, missing)
+		if missing.Stalled != nil && errors.Is(missing.Stalled.Err, storepack.ErrFull) { // a large point fails while space is still free
+			r.Full = true
+		}
 		r.Groups = append(r.Groups, m)
 	}
 	return r
@@ -95,6 +101,9 @@ func addLack(m *peer.GroupReport, l replica.MissingPoints) {
 	if m.WaitingMs = l.Waiting.Milliseconds(); l.Stuck != nil {
 		m.Stuck = encodeStuck(l.Stuck)
 	}
+	if l.Stalled != nil {
+		m.Stalled = encodeStuck(l.Stalled)
+	}
 	for _, r := range l.Poisoned {
 		m.Damaged = append(m.Damaged, &peer.Gap{First: uint64(r.First), Last: uint64(r.Last)})
 	}
@@ -108,7 +117,7 @@ func reportedError(err error) string {
 }
 
 func encodeStuck(s *replica.Stuck) []byte {
-	m := &rpc.Stuck{Known: s.Known, Reason: reportedError(s.Err)}
+	m := &rpc.Stuck{Known: s.Known, Reason: reportedError(s.Err), Full: errors.Is(s.Err, errkind.Full)}
 	if p := s.Base; p != nil {
 		m.Base, m.Number, m.Time, m.Volumes = rpc.FromPoint(p.Point.Point), p.Number, p.Decoded.Time, convert.FromAllVolumes(p.Decoded.Volumes)
 	}

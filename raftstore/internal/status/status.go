@@ -112,6 +112,8 @@ func (s *Service) Describe(ctx context.Context, who meta.Subject, q *rpc.StatusR
 	for _, g := range groups {
 		of := readability(g.id, g.status.GetReplicas())
 		g.status.Stuck, g.status.UnverifiedMs = of.Stuck(), of.Unverified().Milliseconds()
+		g.status.Stalled = of.Stalled()
+		g.status.StalledReplicas = of.StalledReplicas(g.status.GetReplicas())
 		g.status.Lost = of.LostRanges()
 	}
 	if q.GetWatch() {

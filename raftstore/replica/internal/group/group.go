@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/replica/internal/store"
 	"github.com/weirstor/weir/replicate/chain"
 	"github.com/weirstor/weir/target/backoff"
+	"github.com/weirstor/weir/target/errkind"
 )
 
 // Delays between attempts to ingest a point that fails.
@@ -43,6 +44,7 @@ type Group struct {
 	gaps       []Gap                   // as of the last FindGaps
 	newest     *store.Point            // nil if no point has been ingested
 	err        error                   // why queue[0] cannot be ingested
+	failedAt   time.Time               // when queue[0] first failed, while err is set
 	retryDelay time.Duration           // delay before the next attempt, while err is set
 	timer      *time.Timer             // non-nil while a retry is pending
 	changed    chan struct{}           // closed and replaced to wake the callers of Watch
@@ -156,9 +158,12 @@ func (g *Group) MarkFailed(e Entry, err error) {
 	if len(g.queue) == 0 { // the node has left the group, so no later point would clear the error
 		return
 	}
+	if g.err == nil {
+		g.failedAt = time.Now()
+	}
 	g.err = fmt.Errorf("group %s: cannot ingest point %d: %w", g.id, e.Number, err)
 	g.retryDelay = backoff.Policy{First: retryMin, Max: retryMax}.Next(g.retryDelay)
-	if errors.Is(err, storepack.ErrFull) {
+	if errors.Is(err, errkind.Full) {
 		g.retryDelay = min(g.retryDelay, diskFullRetryMax)
 	}
 	g.timer = time.AfterFunc(g.retryDelay, func() {

@@ -152,11 +152,13 @@ type MissingPoints struct {
 	Gaps   []Gap // in ascending order
 
 	// Needs lists the points that peers should keep. One is the point being copied, because the copy may take longer than
-	// retention allows. The other is this node's newest point, from which the peers list the changes.
+	// retention allows. The other is this node's newest point, from which the peers list the changes. If the next point
+	// fails, it may also be the newest one that any node can read.
 	Needs []uint64
 
 	Waiting time.Duration // how long the next point has been queued
 	Stuck   *Stuck        // nil unless damage keeps the node from ingesting any queued point
+	Stalled *Stuck        // nil unless something else does, such as a full disk
 
 	Poisoned []store.EndRange // the points with blocks that the gateway lost before it sent them
 }
@@ -194,10 +196,11 @@ func (g *Group) MissingPoints() MissingPoints {
 		l.Err = g.err
 	}
 	l.Waiting, l.Stuck = time.Since(g.queue[0].queued), g.stuckLocked()
+	l.Stalled = g.stalledLocked()
 	if g.copying > 0 {
 		l.Needs = []uint64{g.copying}
 	}
-	if g.newest != nil && (g.copying > 0 || l.Stuck != nil) {
+	if g.newest != nil && (g.copying > 0 || g.err != nil) {
 		l.Needs = append(l.Needs, g.newest.Number)
 	}
 	if g.copying > 0 || l.Err != nil {
