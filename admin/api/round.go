@@ -15,6 +15,9 @@ const (
 // RoundProtocol is the revision of the protocol that has checks, pauses, RoundBegin.Allocated and RoundSeal.ShutOff.
 const RoundProtocol = 1
 
+// RoundProtocolUnbootable is the revision that adds MachineDefinition.Unbootable.
+const RoundProtocolUnbootable = 2
+
 // RoundBegin is the request to begin a round.
 type RoundBegin struct {
 	Identity string       `json:"identity" doc:"identifies the source machine, for example by its UUID; rounds of any other machine are refused"`

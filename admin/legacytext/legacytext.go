@@ -30,3 +30,16 @@ func PlanCause(problem string) string {
 func LacksStandbyField(err error) bool {
 	return err != nil && strings.Contains(err.Error(), `unknown field "standby"`)
 }
+
+// Unbootable reports whether a warning in a definition from an agent of release 0.5.0 or earlier means that the copy cannot boot.
+func Unbootable(warning string) bool {
+	return strings.HasPrefix(warning, "The boot disk is not among the protected disks") ||
+		strings.HasPrefix(warning, "Weir defines virtual machines only for x86-64") ||
+		strings.HasPrefix(warning, "The initramfs has no driver for virtio or SATA disks")
+}
+
+// PartlyProtected reports whether a warning from an agent of release 0.5.0 or earlier means that a mounted file system also lies on
+// a disk that is not protected.
+func PartlyProtected(warning string) bool {
+	return strings.HasSuffix(warning, ", and not all of them are protected. Its copy may be unusable.")
+}
