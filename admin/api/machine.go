@@ -99,6 +99,8 @@ type MachineDefinition struct {
 	UEFICode MachineUEFICode `json:"uefi_code,omitzero" doc:"absent: the hypervisor chooses the firmware"`
 	TPM      MachineTPM      `json:"tpm,omitzero"`
 	Domain   string          `json:"domain,omitempty" doc:"a protected VM's compressed libvirt domain, from which a restore defines it again; absent in replies"`
+
+	Unbootable bool `json:"unbootable,omitempty" doc:"a copy is known not to boot, and the first warning says why"`
 }
 
 // MachineUEFICode is the firmware to which a machine's UEFI variables belong.
@@ -160,6 +162,8 @@ type Machine struct {
 	Definition MachineDefinition `json:"definition" doc:"with exactly the volumes that the group has at the point, and with their sector sizes"`
 	Pending    bool              `json:"pending,omitempty" doc:"at a gateway: the provider does not have this definition yet"`
 	Notes      []string          `json:"notes,omitempty" doc:"what was detected, added or left out"`
+
+	Incomplete []string `json:"incomplete,omitempty" doc:"the logical volumes, RAID arrays and file systems of which the point has only a part"`
 }
 
 // MachineRequest selects the machine of a group.
