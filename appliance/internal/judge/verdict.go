@@ -23,6 +23,7 @@ func Machine(f Facts) Verdict {
 		return j.out
 	}
 	j.checkCopies()
+	j.checkOutage()
 	here := j.checkPlace()
 	j.checkOperation()
 	if here {

@@ -88,7 +88,7 @@ func TestWatch(t *testing.T) {
 		s.tooOld = true
 		want := s.succeeds(request{At: "good"}).Clone.Name
 		s.tooOld, s.host = false, "kvm1"
-		s.watch(s.t.Context(), nil)
+		s.watch(s.t.Context(), nil, autostarter{})
 		if live := s.shop.Machine.GetLive(); live.GetClone() != want || !live.Running || !live.Point.Chosen {
 			s.t.Error(live)
 		}
@@ -99,15 +99,15 @@ func TestWatch(t *testing.T) {
 		m, path := s.shop.Machine, filepath.Join(s.dir, "db")
 		m.Live, m.Former = nil, []*rpc.MachinePlace{m.Live}
 		qemu := s.runOn(path)
-		if s.watch(s.t.Context(), nil); !m.Former[0].Running {
+		if s.watch(s.t.Context(), nil, autostarter{}); !m.Former[0].Running {
 			s.t.Error("the second copy is not reported")
 		}
 		s.must(qemu.Close())
-		if s.watch(s.t.Context(), nil); m.Former[0].Running {
+		if s.watch(s.t.Context(), nil, autostarter{}); m.Former[0].Running {
 			s.t.Error("the second copy is still reported")
 		}
 		s.attach(s.shop, idOf("shopdb"), "db", path)
-		if s.watch(s.t.Context(), nil); len(m.Former) > 0 {
+		if s.watch(s.t.Context(), nil, autostarter{}); len(m.Former) > 0 {
 			s.t.Error("a standby disk is still a place")
 		}
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/recovery/hypervisor"
+	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
@@ -33,7 +34,8 @@ func (s *Coordinator) Watch() {
 		}
 		return nil
 	})
-	s.proc.Closers.Every("places of machines", watchEvery, func(ctx context.Context) { s.watch(ctx, hypervisors) })
+	starter := autostarter{s, map[ident.GroupID]time.Time{}}
+	s.proc.Closers.Every("places of machines", watchEvery, func(ctx context.Context) { s.watch(ctx, hypervisors, starter) })
 }
 
 // watcher is one pass over the places at this node.
@@ -43,7 +45,7 @@ type watcher struct {
 	unreachable map[string]bool // a hypervisor that hangs delays a pass only once
 }
 
-func (s *Coordinator) watch(ctx context.Context, hypervisors map[string]*hypervisor.Hypervisor) {
+func (s *Coordinator) watch(ctx context.Context, hypervisors map[string]*hypervisor.Hypervisor, starter autostarter) {
 	groups, disks := s.cluster.Cached()
 	w := watcher{standbySite{node: s.proc.CertName, data: s.proc.Config.Data, now: s.proc.Clock.Now(), clones: s.clones, disks: disks}, hypervisors, map[string]bool{}}
 	for _, g := range groups {
@@ -53,7 +55,11 @@ func (s *Coordinator) watch(ctx context.Context, hypervisors map[string]*hypervi
 			continue
 		}
 		next := proto.CloneOf(old)
-		if w.update(ctx, g, next); proto.Equal(old, next) {
+		w.update(ctx, g, next)
+		if h := w.hypervisorOf(next.Live); h != nil {
+			starter.visit(ctx, h, id, old, next)
+		}
+		if proto.Equal(old, next) {
 			continue
 		}
 		_, err = s.cluster.ChangeMachine(ctx, id, func(m *rpc.MachineRecord) error {
@@ -68,6 +74,14 @@ func (s *Coordinator) watch(ctx context.Context, hypervisors map[string]*hypervi
 			s.proc.Log.Warn("cannot record where a machine runs", "group", describe.GroupName(g), "error", err)
 		}
 	}
+}
+
+// hypervisorOf returns the hypervisor on which this node has defined the domain of a place, or nil if there is none that answers.
+func (w watcher) hypervisorOf(p *rpc.MachinePlace) *hypervisor.Hypervisor {
+	if p.GetNode() != w.node || p.GetDomain() == "" || w.unreachable[p.GetHypervisor()] {
+		return nil
+	}
+	return w.hypervisors[p.GetHypervisor()]
 }
 
 func (w watcher) update(ctx context.Context, g *rpc.GroupStatus, m *rpc.MachineRecord) {
