@@ -71,6 +71,7 @@ type loop struct {
 	failure  string // of the latest step
 	failed   string // the request for which that step ran
 	warnings []string
+	parked   api.ParkedPeriod
 	released string // the latest pause for which the machine was released; written only by the goroutine that runs the rounds
 }
 
@@ -236,10 +237,13 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	defer cancel(nil)
 	l.setRound(nil, cancel)
 	defer l.setRound(nil, nil)
-	m, err := l.Source.Describe(copying)
-	if err != nil {
+	m, done, err := l.describe(copying, orders.Request != "")
+	if errors.Is(err, errNoRound) {
+		return nil
+	} else if err != nil {
 		return err
 	}
+	defer done()
 	l.mu.Lock()
 	l.warnings = m.Warnings
 	l.mu.Unlock()
@@ -330,7 +334,7 @@ func (l *loop) report(ctx context.Context) {
 	var delay time.Duration
 	for answered := time.Now(); ctx.Err() == nil; {
 		l.mu.Lock()
-		in := api.ProtectorReport{Error: l.failure, Failed: l.failed, Warnings: l.warnings, Seen: l.orders.Version}
+		in := api.ProtectorReport{Error: l.failure, Failed: l.failed, Warnings: l.warnings, Seen: l.orders.Version, Parked: l.parked}
 		if l.orders.Pause == l.released {
 			in.Paused = l.released
 		}

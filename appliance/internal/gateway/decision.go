@@ -181,6 +181,9 @@ func (gw *Gateway) CheckRestorable(ctx context.Context, home *group.Home, from i
 // NamesInUse implements group.Owner. It reads the records, so it includes groups that are closed.
 func (gw *Gateway) NamesInUse(except *group.Home) (names []string) {
 	for _, entry := range gw.groups.All() {
+		if group.Namesakes(entry.Name, except.Name) {
+			continue
+		}
 		for _, v := range entry.Record.Get().Volumes {
 			if entry.Home != except && !v.Gone && !except.Has(v.Name) { // a volume that was moving can be in two records
 				names = append(names, v.Name)

@@ -223,6 +223,8 @@ func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error
 			continue
 		}
 		switch v := VolumeIn(g.Path, name); {
+		case v != nil && found != nil && Namesakes(in.Name, g.Name):
+			return nil, nil, errNamesakes(name, in.Name, g.Name)
 		case v != nil && found != nil:
 			return nil, nil, api.Advise(fmt.Errorf("%w: groups %s and %s both have a volume %s", api.ErrConflict, in.Name, g.Name, name),
 				"delete one of them by its UUID, %s or %s", found.ID(), v.ID())
@@ -241,14 +243,18 @@ func (s *Set) LookUp(name string) (in *Group, found *intercept.Volume, err error
 
 // CheckNameFree refuses a volume name that a group other than except has, or is about to get.
 func (s *Set) CheckNameFree(name string, except *Home) error {
+	return s.checkNameFree(name, except != nil, func(e *Entry) bool { return e.Home == except })
+}
+
+func (s *Set) checkNameFree(name string, restoring bool, exempt func(*Entry) bool) error {
 	s.lists.RLock()
 	defer s.lists.RUnlock()
-	if c := s.LeftCopyOf(name); except == nil && c != nil { // only a group that is being restored may bring such a name
+	if c := s.LeftCopyOf(name); !restoring && c != nil { // only a group that is being restored may bring such a name
 		return gate.Op{Kind: gate.UnfinishedMoveOut, Subject: c.Name}.Refusal(c.In.Name)
 	}
 	for _, entry := range s.All() {
 		switch g := entry.Current().Group; {
-		case entry.Home == except:
+		case exempt(entry):
 		case g == nil && entry.Home.Has(name), g != nil && VolumeIn(g.Path, name) != nil:
 			return fmt.Errorf("%w: volume %q exists, in group %s", api.ErrConflict, name, entry.Name)
 		case g != nil:
@@ -269,6 +275,9 @@ func (s *Set) CheckDuplicateNames(g *Group, recovered []*Group) error {
 			continue
 		}
 		for _, entry := range s.All() {
+			if Namesakes(entry.Name, g.Name) {
+				continue
+			}
 			other := entry.Current().Group
 			if i := slices.IndexFunc(recovered, func(o *Group) bool { return o != nil && o.Name == entry.Name }); i >= 0 {
 				other = recovered[i]
@@ -302,6 +311,9 @@ func (s *Set) PointDevice(volume, point string) (d *pointdev.Device, err error) 
 		} else if entry.Home.Had(volume) {
 			asked = append(asked, entry)
 		}
+	}
+	if len(asked) > 1 && Namesakes(asked[0].Name, asked[1].Name) {
+		return nil, errNamesakes(volume, asked[0].Name, asked[1].Name)
 	}
 	if len(asked) == 0 { // the volume was deleted before records listed volumes
 		asked = append(asked, s.Named(api.DefaultGroup))

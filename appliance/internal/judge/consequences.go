@@ -50,7 +50,8 @@ func (m Member) ReportsLoss(a api.Alert) bool {
 // isSubject reports whether a names the group of m, as a node, its gateway or its home does.
 func (m Member) isSubject(a api.Alert) bool {
 	name := path.Base(m.Group)
-	return a.Subject == m.Group || a.Subject == name || a.Subject == m.Home.Gateway+"/"+name
+	plain := api.UnqualifiedName(name)
+	return slices.Contains([]string{m.Group, name, plain, m.Home.Gateway + "/" + name, m.Home.Gateway + "/" + plain}, a.Subject)
 }
 
 // reporter returns the gateway that has raised an alert about a group.

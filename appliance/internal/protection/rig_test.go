@@ -60,7 +60,7 @@ func (s *fakeSystem) RemainingHead() *replicate.Head            { return nil }
 func (s *fakeSystem) HeadSealed() time.Time                     { return time.Time{} }
 func (s *fakeSystem) StandbyDisks() ([]api.Disk, bool)          { return nil, true }
 func (s *fakeSystem) BeginChange() func()                       { return func() {} }
-func (s *fakeSystem) CheckNameFree(string, *group.Home) error   { return s.result("CheckNameFree") }
+func (s *fakeSystem) CheckDiskNameFree(string, string) error    { return s.result("CheckNameFree") }
 
 func (s *fakeSystem) WantsStandbyDisk(*intercept.Volume) bool     { return true }
 func (s *fakeSystem) ReplicationOff() bool                        { return false }

@@ -40,7 +40,7 @@ type Groups interface {
 // volumeNames guards the names of the volumes of all groups.
 type volumeNames interface {
 	BeginChange() (end func())
-	CheckNameFree(name string, except *group.Home) error
+	CheckDiskNameFree(volume, machine string) error
 }
 
 // GroupCreator creates empty groups.

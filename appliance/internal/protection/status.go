@@ -53,7 +53,7 @@ func (m *machine) PointAge(now time.Time) time.Duration {
 	if !committed || m.sys.HasDiverged() && m.ended(r) == api.ProtectionPromoted {
 		return 0
 	}
-	return max(now.Sub(moment), 0)
+	return exposure(moment, now, m.parkedPeriod())
 }
 
 // ExplainLag implements group.Protector.
@@ -108,7 +108,7 @@ func (m *machine) describeSource() api.Protection {
 	point, pointTime := m.newestPoint()
 	if committed {
 		out.Point = new(describe.Point(point))
-		out.Point.Time, out.PointAge = moment, max(now.Sub(moment).Seconds(), 0)
+		out.Point.Time, out.PointAge = moment, exposure(moment, now, m.parkedPeriod()).Seconds()
 		out.Overdue = m.PointAge(now) > m.sys.LagLimit()
 	}
 	ended, waits := m.ended(r), m.waitsForProvider(r)
@@ -129,6 +129,7 @@ func (m *machine) describeSource() api.Protection {
 		out.Warnings = slices.Clone(report.Warnings)
 	}
 	paused := m.pausedUntil()
+	parked := clean(report.Parked.Reason)
 	failure := cmp.Or(report.Waiting, report.Error, m.aborted)
 	switch {
 	case ended == api.ProtectionPromoted:
@@ -141,6 +142,10 @@ func (m *machine) describeSource() api.Protection {
 		out.State, out.Reason = api.ProtectionWaiting, "no protector has connected yet"
 	case m.offlineLocked():
 		out.State, out.Reason = api.ProtectionOffline, "the protector has been unreachable for "+api.Age(time.Since(m.contact).Seconds())
+	case parked != "" && committed:
+		out.State, out.Reason = api.ProtectionShutOff, parked
+	case parked != "" && !waits:
+		out.State, out.Reason = api.ProtectionFailing, parked
 	case report.Waiting != "", failure != "" && report.Compare == "":
 		out.State, out.Reason = api.ProtectionFailing, failure
 	case !committed && waits:

@@ -70,7 +70,7 @@ func (m *machine) checkDisks(groups volumeNames, disks []api.SourceDisk) error {
 		}
 		switch v := group.VolumeIn(m.path, name); {
 		case v == nil:
-			if err := groups.CheckNameFree(name, nil); err != nil {
+			if err := groups.CheckDiskNameFree(name, m.name); err != nil {
 				return fmt.Errorf("disk %s: %w", d.Name, err)
 			}
 		case !fits(d, v) && m.sys.CutoverRunning():

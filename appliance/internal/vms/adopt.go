@@ -104,16 +104,24 @@ func (s *Service) requestAdoption(ctx context.Context, a Adoption) (machine stri
 			return err
 		}
 		g, _, _ := s.groups.Cluster.LatestOf(a.Group)
-		machine = g.GetName()
+		machine = s.nameFor(g, a)
 		return s.beginAdoption(ctx, g, a)
 	})
 	return machine, err
 }
 
+// nameFor returns the name of the machine after an adoption. A restore has recorded the cluster's name. The caller holds mu.
+func (s *Service) nameFor(g *rpc.GroupStatus, in Adoption) string {
+	if in.ForRestore {
+		return g.GetName()
+	}
+	return s.localName(g)
+}
+
 // beginAdoption checks an adoption and stores it. It does nothing if the adoption is in progress or complete. The caller holds mu.
 func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adoption) error {
-	machine := g.GetName()
-	if err := s.checkAdoptable(g); err != nil {
+	machine := s.nameFor(g, in)
+	if err := s.checkAdoptableAs(g, machine); err != nil {
 		return err
 	}
 	c, err := s.adoptedVM(ctx, g, in)
@@ -163,8 +171,11 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 	return nil
 }
 
-// checkAdoptable refuses a group that this gateway cannot have under its name.
-func (s *Service) checkAdoptable(g *rpc.GroupStatus) error {
+// checkAdoptable refuses a group that this gateway cannot have under its name in the cluster.
+func (s *Service) checkAdoptable(g *rpc.GroupStatus) error { return s.checkAdoptableAs(g, g.GetName()) }
+
+// checkAdoptableAs refuses a group that this gateway cannot have under a name.
+func (s *Service) checkAdoptableAs(g *rpc.GroupStatus, machine string) error {
 	if err := describe.CheckNotRetired(g); err != nil {
 		return err
 	}
@@ -174,14 +185,31 @@ func (s *Service) checkAdoptable(g *rpc.GroupStatus) error {
 	for _, entry := range s.groups.All() {
 		r := entry.Record.Get()
 		same := entry.Current().ID == groupID(g) || r.From == groupID(g)
-		if same && entry.Name != g.GetName() {
+		if same && entry.Name != machine {
 			return fmt.Errorf("%w: this gateway already has the group of machine %s, as %s", api.ErrConflict, g.GetName(), entry.Name)
 		}
-		if !same && entry.Name == g.GetName() && len(r.Volumes) > 0 {
+		if !same && entry.Name == machine && len(r.Volumes) > 0 {
 			return fmt.Errorf("%w: this gateway has another group with the name %s, which must be deleted first", api.ErrConflict, entry.Name)
+		}
+		if volume := s.attachedNamesake(entry, g); !same && volume != "" {
+			return fmt.Errorf("%w: group %s of this gateway also has a volume %s", api.ErrConflict, entry.Name, volume)
 		}
 	}
 	return nil
+}
+
+// attachedNamesake returns the name of a volume of g by which hosts can attach a volume of entry, or "".
+func (s *Service) attachedNamesake(entry *group.Entry, g *rpc.GroupStatus) string {
+	open := entry.Current().Group
+	if open == nil || open.Protector() != nil || s.adoptions[entry.Name] != nil {
+		return ""
+	}
+	for _, v := range g.GetVolumes() {
+		if group.VolumeIn(open.Path, v.GetName()) != nil {
+			return v.GetName()
+		}
+	}
+	return ""
 }
 
 // adoptedVM returns how to reach the VM of an adoption.
@@ -240,7 +268,7 @@ func (s *Service) checkVM(ctx context.Context, g *rpc.GroupStatus, a *adoption) 
 	c.UUID = a.UUID
 	d, err := vm.Look(ctx, c)
 	if err == nil {
-		_, err = vm.Check(ctx, c)
+		_, err = vm.Check(ctx, c, g.GetMachine().GetLive() == nil) // a plan may be about to start its domain
 	}
 	if err != nil {
 		return false, fmt.Errorf("%w: VM %s cannot be protected: %w", api.ErrInvalid, a.VM.Name, err)

@@ -55,7 +55,8 @@ func (s *Service) adoptOne(ctx context.Context, groups []*rpc.GroupStatus, in ap
 		return api.Protection{}, err
 	}
 	a := Adoption{Group: groupID(g), VM: in}
-	if _, err := s.requestAdoption(ctx, a); err != nil {
+	machine, err := s.requestAdoption(ctx, a)
+	if err != nil {
 		return api.Protection{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
@@ -64,7 +65,7 @@ func (s *Service) adoptOne(ctx context.Context, groups []*rpc.GroupStatus, in ap
 	if err == nil || ctx.Err() == nil {
 		return p, err
 	}
-	return api.Protection{Machine: g.GetName(), State: api.ProtectionWaiting, Reason: "the machine is being adopted", StandbyState: api.StandbyDisksUnknown,
+	return api.Protection{Machine: machine, State: api.ProtectionWaiting, Reason: "the machine is being adopted", StandbyState: api.StandbyDisksUnknown,
 		ProtectionSettings: api.ProtectionSettings{Kind: api.SourceVM, Every: cmp.Or(in.Every, float64(g.GetMachine().GetEveryMs())/1000)}}, nil
 }
 

@@ -31,7 +31,7 @@ func defaultStandby(d *rpc.StandbyDefault, g *rpc.GroupStatus) *api.ProtectionSt
 	if d.GetDirectory() == "" {
 		return nil
 	}
-	prefix, ok := strings.CutSuffix(g.GetMachine().GetName(), g.GetName())
+	prefix, ok := strings.CutSuffix(g.GetMachine().GetName(), api.UnqualifiedName(g.GetName()))
 	if !ok {
 		prefix += "-"
 	}

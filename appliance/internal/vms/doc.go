@@ -16,6 +16,8 @@
 //  3. The first gateway adopts the machine: it restores the hashes of the newest point, and an ordinary round compares the disks.
 //  4. The former holder deletes its copy.
 //
+// A group's name is unique only on its host, so another gateway may hold it under a qualified name (localname.go).
+//
 // The decisions are in sightings.go, and follow.go carries them out. After a failover, a guard keeps the source VM paused.
 // The other hosts of the site may share its disks. Their site guards pause a VM with the same UUID after a failover, and while the
 // machine's record has the mark of a gateway that overwrites the disks.

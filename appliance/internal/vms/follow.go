@@ -178,13 +178,13 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 		return p.visitHeld(ctx, g)
 	case entry != nil && entry.Current().Err == nil && (entry.Current().Group == nil || entry.Current().Group.Diverged.Get() == nil):
 		return p.unchanged(g) // either the cached status or the group has yet to learn of a takeover
-	case p.adoptions[g.GetName()] != nil:
+	case p.adoptions[p.localName(g)] != nil:
 		return p.visitAdopted(g)
 	case m.GetKind() == api.SourceServer:
 		return p.visitServer(g)
 	}
 	here := p.find(m.GetIdentity(), noteOf(m.SightingBy(p.self)).Libvirt)
-	if other := p.machineOf(vm.Config{UUID: m.GetIdentity()}); other != "" && (other != g.GetName() || p.entryOf(g) == nil) {
+	if other := p.machineOf(vm.Config{UUID: m.GetIdentity()}); other != "" && (other != p.localName(g) || p.entryOf(g) == nil) {
 		return sighting{} // an admin has made the VM a machine of its own
 	}
 	if seen, handled := p.visitGuarded(g, here); handled {
@@ -198,14 +198,14 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	case len(g.GetVolumes()) == 0:
 		return sighting{}
 	case inUse(g):
-		p.report(here, "this gateway has no current copy of its machine "+g.GetName()+adoptAdvice(here))
+		p.report(here, "this gateway has no current copy of its machine "+p.localName(g)+adoptAdvice(here))
 	}
 	return p.unchanged(g)
 }
 
 // visitAdopted handles a machine whose group is being restored.
 func (p *pass) visitAdopted(g *rpc.GroupStatus) sighting {
-	a := p.adoptions[g.GetName()]
+	a := p.adoptions[p.localName(g)]
 	if a.Group != groupID(g) || g.GetGatewayName() != p.self {
 		return p.unchanged(g)
 	}
@@ -214,7 +214,7 @@ func (p *pass) visitAdopted(g *rpc.GroupStatus) sighting {
 
 // visitHeld handles a machine whose group this gateway holds.
 func (p *pass) visitHeld(ctx context.Context, g *rpc.GroupStatus) sighting {
-	machine, m := g.GetName(), g.GetMachine()
+	machine, m := p.localName(g), g.GetMachine()
 	n, here := note{Settings: p.localSettings(machine)}, localVM{Presence: vm.Presence{State: vm.InTransit}}
 	status, err := p.protections.Protection(machine)
 	switch a, r := p.adoptions[machine], p.active(machine); {
@@ -255,7 +255,7 @@ func (p *pass) visitHeld(ctx context.Context, g *rpc.GroupStatus) sighting {
 
 // visitRestored handles a machine whose group has become an ordinary one. If a lost gateway has restored it, it waits for rounds again.
 func (p *pass) visitRestored(ctx context.Context, g *rpc.GroupStatus) sighting {
-	machine, m, open := g.GetName(), g.GetMachine(), p.held(g)
+	machine, m, open := p.localName(g), g.GetMachine(), p.held(g)
 	was := noteOf(m.SightingBy(p.self)).Settings
 	if open == nil || m.GetLive() != nil {
 		return p.unchanged(g)
@@ -283,7 +283,7 @@ func (p *pass) visitServer(g *rpc.GroupStatus) sighting {
 	if g.GetMachine().GetLive() == nil && g.GetGatewayName() == p.self {
 		return p.unchanged(g)
 	}
-	status, _ := p.protections.Protection(g.GetName())
+	status, _ := p.protections.Protection(p.localName(g))
 	calling := status.Leftovers && p.proc.Clock.Now().Sub(status.Reported) < agentSilence
 	if calling && describe.AwayAfterFailover(g.GetMachine()) && p.entryOf(g) != nil {
 		return sighting{state: rpc.SightingRunning}
@@ -294,23 +294,14 @@ func (p *pass) visitServer(g *rpc.GroupStatus) sighting {
 // visitAway handles a machine that was failed over or cut over.
 func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) sighting {
 	m, seen := g.GetMachine(), p.unchanged(g)
-	if state, ok := p.guarded[g.GetName()]; ok && p.guards[g.GetName()].Group == groupID(g) {
+	guard := p.guards[p.localName(g)]
+	state, guarded := p.guarded[p.localName(g)]
+	if guarded && guard.Group == groupID(g) && !guard.Replaced {
 		here.State = state
-		if p.guards[g.GetName()].Replaced {
-			here.State = vm.Off
-		}
-	} else if here.State.Active() || here.State == vm.Off && here.Name == m.GetLive().GetDomain() { // a plan may leave its domain off
-		d, err := vm.Look(ctx, vm.Config{Libvirt: here.uri, UUID: here.UUID})
-		if err != nil {
-			return seen
-		}
-		if isLiveCopy(m, p.self, d.Disks) {
-			readable := here.State.Active() || !slices.ContainsFunc(d.Disks, func(l vm.Location) bool { return strings.HasSuffix(l.Source, "@"+m.GetLive().GetClone()) })
-			if readable && describe.HasLeft(g) && m.GetHome().GetGateway() != p.self {
-				p.adopt(ctx, g, here)
-			}
-			here.State = vm.Off
-		}
+	} else if live, err := p.adoptLiveCopy(ctx, g, here); err != nil {
+		return seen
+	} else if live {
+		here.State = vm.Off
 	}
 	switch {
 	case here.State == vm.InTransit:
@@ -325,9 +316,29 @@ func (p *pass) visitAway(ctx context.Context, g *rpc.GroupStatus, here localVM) 
 	return seen
 }
 
+// adoptLiveCopy reports whether a VM is the copy that a failover or a cutover has made, and adopts it if that is due. After a second
+// failover, this gateway takes the group from itself.
+func (p *pass) adoptLiveCopy(ctx context.Context, g *rpc.GroupStatus, here localVM) (live bool, _ error) {
+	m := g.GetMachine()
+	leftOff := here.State == vm.Off && here.Name == m.GetLive().GetDomain() // by a plan
+	if !here.State.Active() && !leftOff {
+		return false, nil
+	}
+	d, err := vm.Look(ctx, vm.Config{Libvirt: here.uri, UUID: here.UUID})
+	if err != nil || !isLiveCopy(m, p.self, d.Disks) {
+		return false, err
+	}
+	onClone := slices.ContainsFunc(d.Disks, func(l vm.Location) bool { return strings.HasSuffix(l.Source, "@"+m.GetLive().GetClone()) })
+	readable := here.State.Active() || !onClone
+	if readable && describe.HasLeft(g) && m.GetHome().GetGateway() != p.self {
+		p.adopt(ctx, g, here)
+	}
+	return true, nil
+}
+
 // visitForeign handles a machine that is at its home site, and whose group another gateway holds.
 func (p *pass) visitForeign(ctx context.Context, g *rpc.GroupStatus, here localVM) sighting {
-	machine, m, holder := g.GetName(), g.GetMachine(), g.GetGatewayName()
+	machine, m, holder := p.localName(g), g.GetMachine(), g.GetGatewayName()
 	own := m.SightingBy(p.self)
 	if here.State == vm.InTransit {
 		return p.unchanged(g)
@@ -363,7 +374,7 @@ func (p *pass) visitForeign(ctx context.Context, g *rpc.GroupStatus, here localV
 }
 
 func (p *pass) adopt(ctx context.Context, g *rpc.GroupStatus, here localVM) {
-	machine := g.GetName()
+	machine := p.localName(g)
 	if time.Since(p.failures[machine].at) > adoptionRetry {
 		if err := p.beginAdoption(ctx, g, Adoption{Group: groupID(g), VM: api.VMProtect{Name: here.Name, Libvirt: here.uri}}); err != nil {
 			p.report(here, err.Error())

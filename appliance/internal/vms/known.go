@@ -61,8 +61,11 @@ func (s *Service) claimed(uuid string) *rpc.GroupStatus {
 
 // entryOf returns this gateway's copy of a group, or nil.
 func (s *Service) entryOf(g *rpc.GroupStatus) *group.Entry {
-	if entry := s.groups.Named(g.GetName()); entry != nil && entry.Current().ID == groupID(g) {
-		return entry
+	id := groupID(g)
+	for _, entry := range s.groups.All() {
+		if entry.Current().ID == id && api.UnqualifiedName(entry.Name) == api.UnqualifiedName(g.GetName()) {
+			return entry
+		}
 	}
 	return nil
 }
@@ -79,9 +82,9 @@ func (s *Service) held(g *rpc.GroupStatus) *group.Group {
 	return nil
 }
 
-// protects reports whether this gateway holds a group and expects rounds for it.
+// protects reports whether this gateway holds a group and expects rounds for it. The caller holds mu.
 func (s *Service) protects(g *rpc.GroupStatus) bool {
-	p, err := s.protections.Protection(g.GetName())
+	p, err := s.protections.Protection(s.localName(g))
 	return err == nil && !p.Ended() && s.held(g) != nil
 }
 

@@ -114,19 +114,21 @@ func newOwner() string { return fmt.Sprintf("%08x", rand.Uint32()) }
 // startProtector starts or replaces the protector of a machine. The caller holds mu.
 func (s *Service) startProtector(ctx context.Context, machine string, in api.VMProtect, config vm.Config) (api.Protection, error) {
 	r, old := record{Config: config}, s.active(machine)
+	var found vm.Survey
 	switch known := s.machineOf(config); {
 	case s.adoptions[machine] != nil && s.adoptions[machine].ForRestore:
 		r.Identity, r.AwaitsRestore = config.UUID, true
 	case known == "":
-		if g := groupOfVM(s.knownMachines(), config.UUID); g.GetName() == machine {
+		if g := groupOfVM(s.knownMachines(), config.UUID); g != nil && s.localName(g) == machine {
 			if err := s.checkWhole(g); err != nil {
 				return api.Protection{}, err
 			}
 		}
 		var err error
-		if r.Identity, err = vm.Check(ctx, config); err != nil {
+		if found, err = vm.Check(ctx, config, true); err != nil {
 			return api.Protection{}, fmt.Errorf("%w: VM %s cannot be protected: %w", api.ErrInvalid, in.Name, err)
 		}
+		r.Identity = found.Identity
 	case known == machine: // a round may be using the only connection to QEMU
 		r.Identity, r.AwaitsRestore = s.protectors[machine].Identity, s.protectors[machine].AwaitsRestore
 	default:
@@ -153,7 +155,10 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 		start.Source = fmt.Sprintf("VM %s at %s", in.Name, config.Libvirt)
 	}
 	if !continues {
-		start.Allocated, start.DiskBytes = vm.Allocated(ctx, config), vm.Size(ctx, config)
+		if found.Identity == "" {
+			found, _ = vm.Check(ctx, config, false) // the sizes are only estimates
+		}
+		start.Allocated, start.DiskBytes = found.Allocated, found.Size
 	}
 	if continues && old != nil && reflect.DeepEqual(old.record, r) { // its round is not interrupted
 		return s.protections.StartProtection(ctx, machine, start)
@@ -174,6 +179,9 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	}
 	if a := s.adoptions[machine]; err == nil && (a != nil || old == nil && s.protectors[machine] != nil) {
 		err = vm.ResetState(s.proc.Files, s.dir(machine), a != nil && a.Running)
+	}
+	if err == nil && found.Parked && !r.AwaitsRestore {
+		err = vm.RequestRead(s.proc.Files, s.dir(machine))
 	}
 	if err == nil {
 		s.run(machine, r)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
+	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/setup/service"
 )
@@ -53,7 +54,7 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		c.reason, c.exempt, c.away = "it is outdated, because its machine has moved to the standby site", true, true
 		return c
 	}
-	if g := s.claimed(d.UUID); g != nil && !running && s.protectors[g.GetName()] == nil && !s.protects(g) {
+	if g := s.claimed(d.UUID); g != nil && !running && s.protectors[s.localName(g)] == nil && !s.protects(g) {
 		return coverage{reason: "it has the UUID of machine " + describe.GroupName(g) + "; to continue that machine here, protect the VM with --adopt", exempt: true}
 	}
 	switch {
@@ -192,6 +193,20 @@ func (s *Service) scan(ctx context.Context) (list []api.UnprotectedVM) {
 	return list
 }
 
+// protectByRule is like protect, but locks no disk, because a new VM is often started next. The caller holds mu.
+func (s *Service) protectByRule(ctx context.Context, machine string, rule api.VMProtect, d vm.Domain) error {
+	c, err := s.configOf(rule)
+	if err != nil {
+		return err
+	}
+	c.UUID = d.UUID
+	if _, err := vm.Check(ctx, c, false); errors.Is(err, protect.ErrParked) {
+		return fmt.Errorf("%w; start the VM, or repeat the command weir protect vm --all", err)
+	}
+	_, err = s.protect(ctx, machine, rule, d)
+	return err
+}
+
 // applyRule protects the new VMs of a daemon if it has a rule, and returns those that remain unprotected.
 func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain) (list []api.UnprotectedVM) {
 	s.mu.Lock()
@@ -209,7 +224,7 @@ func (s *Service) applyRule(ctx context.Context, uri string, domains []vm.Domain
 				list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: "the cluster has not yet answered whether it has come from another host"})
 				continue
 			}
-			if _, err := s.protect(ctx, s.unusedName(d, identities), rule, d); err != nil {
+			if err := s.protectByRule(ctx, s.unusedName(d, identities), rule, d); err != nil {
 				list = append(list, api.UnprotectedVM{Name: d.Name, Libvirt: uri, Reason: err.Error(), Failed: true})
 			}
 		} else if !c.copied && !c.away {

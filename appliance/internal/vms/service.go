@@ -147,6 +147,7 @@ func (s *Service) runSaving(machine string, r record, save *saving) {
 	go func() {
 		defer s.scheduleScan()
 		defer close(p.done)
+		defer p.source.Close()
 		var watcher sync.WaitGroup
 		watcher.Go(func() { p.source.WatchStarts(ctx) })
 		defer watcher.Wait()

@@ -33,7 +33,7 @@ func (p *pass) keepSiteGuards(ctx context.Context, machines []*rpc.GroupStatus) 
 	due := map[string]guard{}
 	for _, g := range machines {
 		if m := g.GetMachine(); forbidden(m, g.GetGatewayName(), p.self) != "" && groupOfVM(machines, m.GetIdentity()) == g {
-			if here := p.find(m.GetIdentity(), ""); here.Name != "" && p.guards[g.GetName()].Group != groupID(g) {
+			if here := p.find(m.GetIdentity(), ""); here.Name != "" && p.guards[p.localName(g)].Group != groupID(g) {
 				due[here.UUID] = guard{Group: groupID(g), VM: vm.Config{Libvirt: here.uri, UUID: here.UUID}}
 			}
 		}
@@ -92,7 +92,7 @@ func (p *pass) siteGuardReason(ctx context.Context, g guard, d vm.Details) (stri
 		return "", err
 	}
 	reason := func(m *rpc.MachineRecord) string {
-		if own := p.machineOf(g.VM); d.State == vm.Missing || isLiveCopy(m, p.self, d.Disks) || own != "" && (own != seen.GetName() || p.entryOf(seen) == nil) {
+		if own := p.machineOf(g.VM); d.State == vm.Missing || isLiveCopy(m, p.self, d.Disks) || own != "" && (own != p.localName(seen) || p.entryOf(seen) == nil) {
 			return ""
 		}
 		return forbidden(m, seen.GetGatewayName(), p.self)

@@ -13,7 +13,8 @@ func TestAllocatedIgnoresZeroes(t *testing.T) {
 		v.Tool("qemu-io", "-f", v.Formats[i], "-c", "write -P 1 0 4M", "-c", "write -P 0 4M 12M", image)
 	}
 	v.Start()
-	if got := Allocated(t.Context(), Config{QMP: v.QMP}); got > data || got < data/2 {
-		t.Errorf("the estimate for %d bytes of data is %d", data, got)
+	found, err := Check(t.Context(), Config{QMP: v.QMP}, false)
+	if got := found.Allocated; got > data || got < data/2 {
+		t.Errorf("the estimate for %d bytes of data is %d: %v", data, got, err)
 	}
 }

@@ -36,6 +36,9 @@ const (
 	Reading   Access = "read"
 	Writing   Access = "write"
 	forRounds Access = "round" // read-only
+
+	// forOneRound is like forRounds for a server that the Source ends itself. A search for the servers of forRounds finds it too.
+	forOneRound = forRounds + "-own"
 )
 
 const diskServerPrefix = "weir-disk-"

@@ -37,7 +37,9 @@
 // Its images are read through qemu-nbd without a lock, so that the VM can start at any time. The round fails if an
 // image has changed meanwhile. They are read only if each disk's definition is fully understood (diskxml.go, chain.go), and nothing
 // indicates that the VM has left this host (presence.go). Block devices, which another host may share, are read twice.
-// A disk that only libvirt can open is read while Expose serves it (expose.go, diskserver.go).
+//
+// A disk that only libvirt can open needs a DiskServer, and nothing shows which of its blocks have changed. A VM with such a disk is
+// parked: it is read once or on request, and otherwise only reported as unchanged (parked.go).
 //
 // # A VM that starts
 //

@@ -3,18 +3,23 @@ package vm
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/appliance/machine/virt"
+	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// Expose lets rounds read those disks of a stopped VM that only libvirt can open, until done is called. A round does not start such
-// servers itself, because their locks could keep the VM from starting.
-func Expose(ctx context.Context, c Config) (done func(), _ error) {
+// Expose lets rounds read those disks of a stopped VM that only libvirt can open, until done is called. Their locks can keep the VM
+// from starting.
+func Expose(ctx context.Context, c Config) (done func(), _ error) { return expose(ctx, c, forRounds) }
+
+func expose(ctx context.Context, c Config, access Access) (done func(), _ error) {
 	var servers []*DiskServer
 	done = func() {
 		for _, s := range servers {
@@ -31,7 +36,7 @@ func Expose(ctx context.Context, c Config) (done func(), _ error) {
 		}
 		s := StorageOf(d.Element)
 		s.Path = d.Image
-		server, err := ServeDisk(ctx, c, s, forRounds, 0)
+		server, err := ServeDisk(ctx, c, s, access, 0)
 		if err != nil {
 			done()
 			return nil, err
@@ -41,7 +46,20 @@ func Expose(ctx context.Context, c Config) (done func(), _ error) {
 	return done, nil
 }
 
-// inspectStopped is like inspectImage, but also accepts a disk that Expose serves.
+// endOwnServers ends the servers that a round has left behind.
+func endOwnServers(ctx context.Context, c Config) error {
+	return virt.Call(ctx, c.Libvirt, func(l *libvirt.Libvirt) error {
+		servers, err := diskServers(l, diskServerPrefix+c.UUID)
+		for _, d := range servers {
+			if strings.Contains(d.Name, string(forOneRound)) {
+				err = errors.Join(err, l.DomainDestroy(d))
+			}
+		}
+		return err
+	})
+}
+
+// inspectStopped is like inspectImage, but also accepts a disk that Expose serves. With protect.ErrParked, the disk has no stamp.
 func inspectStopped(ctx context.Context, c Config, d *disk) error {
 	unreadable := inspectImage(ctx, d)
 	if unreadable == nil || d.Element == nil {
@@ -54,6 +72,10 @@ func inspectStopped(ctx context.Context, c Config, d *disk) error {
 		}
 		return err
 	})
+	if err == nil && d.Socket == "" && needsServer(*d, unreadable) {
+		d.Stamp = ""
+		return fmt.Errorf("%w, so %w", unreadable, protect.ErrParked)
+	}
 	if err != nil || d.Socket == "" {
 		return unreadable
 	}

@@ -13,19 +13,23 @@ import (
 	"syscall"
 
 	"github.com/weirstor/weir/appliance/machine/qemunbd"
+	"github.com/weirstor/weir/appliance/protect"
 	"github.com/weirstor/weir/target/nbd/client"
 )
 
-// inspectImages completes the inventory of a VM that is shut off.
+// inspectImages completes the inventory of a VM that is shut off. With protect.ErrParked, it has inspected all other disks.
 func inspectImages(ctx context.Context, c Config, inv *inventory) error {
 	inv.Disks = slices.Clone(inv.Disks)
+	var parked error
 	for i := range inv.Disks {
-		if err := inspectStopped(ctx, c, &inv.Disks[i]); err != nil {
+		if err := inspectStopped(ctx, c, &inv.Disks[i]); errors.Is(err, protect.ErrParked) {
+			parked = fmt.Errorf("the VM is shut off, and its disk %s is not read: %w", inv.Disks[i].Name, err)
+		} else if err != nil {
 			return fmt.Errorf("the VM is shut off, and its disk %s cannot be read: %w; the last recovery point is kept, and rounds resume when the VM runs", inv.Disks[i].Name, err)
 		}
 	}
 	if inv.NVRAM == nil {
-		return nil
+		return parked
 	}
 	nvram := *inv.NVRAM
 	switch err := inspectStopped(ctx, c, &nvram); {
@@ -36,7 +40,7 @@ func inspectImages(ctx context.Context, c Config, inv *inventory) error {
 	default:
 		inv.NVRAM = &nvram
 	}
-	return nil
+	return parked
 }
 
 // serveImage runs f while qemu-nbd serves an image read-only. It takes no lock, which would keep the VM from starting.

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// Source is the protect.Source, protect.Quiescer and protect.Releaser of one VM.
+// Source is the protect.Source, protect.Opener, protect.Quiescer and protect.Releaser of one VM.
 type Source struct {
 	// HoldBackParts, if set, reports whether a round must leave out the firmware and the TPM.
 	HoldBackParts func(context.Context) bool
@@ -29,6 +30,9 @@ type Source struct {
 
 	starts   startTracker
 	restored atomic.Pointer[map[string]baseline] // by disk, from NoteWritten
+
+	offPeriod offPeriod
+	parking   parking // what Sealed stores for the present round
 
 	copied      bool      // the first copy is known to be complete
 	ran         bool      // the VM was running in the latest round that has begun
@@ -51,29 +55,8 @@ func NewSource(machine string, c Config, files durable.Files, dir string, log *s
 		starts: startTracker{armed: make(chan struct{}, 1)}}
 }
 
-// Check returns the identity of a VM, or why it cannot be protected. It changes nothing.
-func Check(ctx context.Context, c Config) (identity string, err error) {
-	inv, err := (&Source{config: c}).inspect(ctx)
-	return inv.Identity, err
-}
-
-// Allocated estimates the bytes of data on the disks of a VM, and errs towards too little. It returns 0 if the VM cannot be inspected.
-func Allocated(ctx context.Context, c Config) int64 {
-	inv, err := (&Source{config: c}).inspect(ctx)
-	if err != nil {
-		return 0
-	}
-	return inv.allocated()
-}
-
-// Size returns the total size of the disks of a VM, or 0 if it cannot be inspected.
-func Size(ctx context.Context, c Config) (n int64) {
-	inv, _ := (&Source{config: c}).inspect(ctx)
-	for _, d := range inv.Disks {
-		n += d.Size
-	}
-	return n
-}
+// Close ends the watch over a parked VM. It must not be called during a round.
+func (s *Source) Close() { s.offPeriod.end() }
 
 // inspectHypervisor returns the VM as far as its hypervisor knows it.
 func (s *Source) inspectHypervisor(ctx context.Context) (inv inventory, err error) {
@@ -118,6 +101,13 @@ func (s *Source) locate(ctx context.Context) (inventory, error) {
 	if errors.Is(err, errBusy) {
 		return inv, errors.Join(err, s.recordLeaving())
 	}
+	if errors.Is(err, protect.ErrParked) {
+		if absent := s.checkPresence(inv); absent != nil {
+			return inv, absent
+		}
+		s.described = inv
+		return inv, cmp.Or(s.recordPresence(inv), err)
+	}
 	if err == nil && !inv.Running {
 		if err = s.checkPresence(inv); err == nil {
 			err = cleanImages(ctx, &inv)
@@ -146,6 +136,9 @@ func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
 	}
 	if err == nil && s.identify(ctx, inv) {
 		inv, err = s.locate(ctx)
+	}
+	if err == nil {
+		s.parking, err = s.parkingAfter(ctx, inv)
 	}
 	if err != nil {
 		return protect.Machine{}, err
@@ -178,6 +171,9 @@ func (s *Source) Tidy(ctx context.Context) error {
 	}
 	defer locked.Close()
 	err = cleanUp(ctx, s.config, s.dir)
+	if err == nil && s.state.Parked != (parking{}) {
+		err = endOwnServers(ctx, s.config)
+	}
 	s.tidy = err == nil
 	return err
 }
@@ -223,7 +219,9 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 }
 
 // Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a connection.
-func (s *Source) Sealed(context.Context, string) error { return nil }
+func (s *Source) Sealed(context.Context, string) error {
+	return s.update(func(st *state) { st.Parked = s.parking })
+}
 
 // Release implements protect.Releaser. Without libvirt it also removes the bitmaps, because QEMU refuses loadvm while a disk has one.
 // libvirt restarts QEMU for a revert.

@@ -23,18 +23,21 @@ func (s *Source) WatchStarts(ctx context.Context) {
 		case <-s.starts.armed:
 		}
 		for delay := time.Duration(0); len(s.starts.images()) > 0 && backoff.Sleep(ctx, delay) == nil; delay = reconnectDelays.Next(delay) {
-			_ = s.awaitStart(ctx) // the rounds report a libvirt that fails
+			// The rounds report a libvirt that fails.
+			_ = withEvents(ctx, s.config, func(id libvirt.UUID, events <-chan libvirt.DomainEventLifecycleMsg) error {
+				return s.awaitStart(ctx, id, events)
+			})
 		}
 	}
 }
 
-// awaitStart handles the VM's events until it has no known images left, or the connection ends.
-func (s *Source) awaitStart(ctx context.Context) error {
-	id, err := virt.ParseUUID(s.config.UUID)
+// withEvents calls handle with the VM's UUID and the events of all VMs. The channel is closed when ctx or the connection ends.
+func withEvents(ctx context.Context, c Config, handle func(libvirt.UUID, <-chan libvirt.DomainEventLifecycleMsg) error) error {
+	id, err := virt.ParseUUID(c.UUID)
 	if err != nil {
 		return err
 	}
-	conn, err := virt.Connect(ctx, s.config.Libvirt)
+	conn, err := virt.Connect(ctx, c.Libvirt)
 	if err != nil {
 		return err
 	}
@@ -54,6 +57,11 @@ func (s *Source) awaitStart(ctx context.Context) error {
 		for range events { // the client blocks on an event that nobody receives
 		}
 	}()
+	return handle(id, events)
+}
+
+// awaitStart handles the VM's events until it has no known images left, or the connection ends.
+func (s *Source) awaitStart(ctx context.Context, id libvirt.UUID, events <-chan libvirt.DomainEventLifecycleMsg) error {
 	for due := true; ; { // the start may have preceded the subscription
 		if due {
 			if err := s.TrackStart(ctx); err != nil && ctx.Err() == nil {

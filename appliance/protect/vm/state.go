@@ -27,6 +27,8 @@ type state struct {
 	Seen sighting `json:"seen,omitempty"`
 	// WriteMarks are those of the images, if the VM was shut off then.
 	WriteMarks []string `json:"write_marks,omitempty"`
+
+	Parked parking `json:"parked,omitzero"`
 }
 
 // offlineRead records that a round read a disk while the VM was shut off. Such a round cannot start a bitmap.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -99,7 +100,7 @@ func (n nodeTasks) addNewDisks(ctx context.Context, o failback.Order) error {
 			continue
 		}
 		spec := &rpc.Disk{Group: group, Volume: v.GetVolume(), VolumeName: v.GetName(), Node: disks[i].Node, Kind: disks[i].Kind,
-			Place: filepath.Join(filepath.Dir(disks[i].Place), filepath.Base(v.GetName())+".raw")}
+			Place: placeBeside(disks[i], v.GetName())}
 		if err := n.addDisk(ctx, o, spec, ident.NewUUID(), disk.Refuse); errors.Is(err, api.ErrUnavailable) || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
 		} else if err != nil { // the status reports the missing disk
@@ -107,4 +108,15 @@ func (n nodeTasks) addNewDisks(ctx context.Context, o failback.Order) error {
 		}
 	}
 	return nil
+}
+
+// placeBeside returns the standby file for a volume. It has the directory of another disk of the machine, and the prefix that keeps
+// the files of two machines with one name apart.
+func placeBeside(other api.Disk, volume string) string {
+	dir, file := filepath.Split(other.Place)
+	prefix, ok := strings.CutSuffix(file, other.Volume+".raw")
+	if !ok {
+		prefix = ""
+	}
+	return filepath.Join(dir, prefix+filepath.Base(volume)+".raw")
 }

@@ -22,7 +22,7 @@ func domainOf(d failback.Domain) power.Domain { return power.Domain{Libvirt: d.L
 // protected returns the group that has both the name and the ID, if it is the copy of a machine.
 func (c Components) protected(name, id string) (*group.Group, error) {
 	g, err := c.Groups.Find(id)
-	if err == nil && (g.Name != name || g.Protector() == nil) {
+	if err == nil && (api.UnqualifiedName(g.Name) != api.UnqualifiedName(name) || g.Protector() == nil) {
 		err = fmt.Errorf("%w: this gateway does not protect machine %s", api.ErrConflict, name)
 	}
 	return g, err

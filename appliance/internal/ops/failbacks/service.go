@@ -53,6 +53,7 @@ type Components struct {
 	Groups interface {
 		Serving() []*group.Group
 		Named(name string) *group.Entry
+		All() []*group.Entry
 		Find(name string) (*group.Group, error)
 	}
 	Gateway interface {
@@ -162,6 +163,7 @@ func (s *Manager) exchange(ctx context.Context, in failback.Report) (state failb
 		return state, apierr.FromCluster(err)
 	}
 	err = json.Unmarshal(reply.GetState(), &state)
+	s.c.useLocalNames(state.Orders)
 	return state, err
 }
 

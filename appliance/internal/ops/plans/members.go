@@ -83,7 +83,7 @@ func (s *Service) resolve(p *plan, c claims, groups groupSet) {
 			others = append(others, id)
 		}
 	}
-	nameOf := func(id string) string { return describe.HomeGateway(groups[id]) + "/" + groups[id].GetName() }
+	nameOf := func(id string) string { return describe.HomeName(groups[id]) }
 	slices.SortFunc(others, func(a, b string) int { return cmp.Or(cmp.Compare(nameOf(a), nameOf(b)), cmp.Compare(a, b)) })
 	p.unchecked = nil
 	for _, id := range others[:min(len(others), max(0, recoveryplan.MachinesMax-len(machines)))] { // the rest are reported as in no plan
