@@ -59,7 +59,7 @@ func (v *vm) protectAll() {
 }
 
 func (v *vm) protect() {
-	args := []string{v.domain.Name, "--as", v.machine, "--every", "1h"}
+	args := []string{v.domain.Name, "--as", v.groupName(), "--every", "1h"}
 	if v.periodic > 0 {
 		args[len(args)-1] = "500ms"
 	}
@@ -70,6 +70,13 @@ func (v *vm) protect() {
 		args = append(args, "--local-copy", cmp.Or(*localCopy, v.oneOf(api.LocalCopyFull, api.LocalCopyNone)))
 	}
 	v.protectOn(v.host, args...)
+}
+
+// groupName returns the name of the VM's group at its present gateway, which differs from that of a machine with a namesake.
+func (v *vm) groupName() string {
+	st, _ := v.api(v.gateway()).Status(v.t.Context()) // the caller's request reports a failure
+	g, _ := st.Group(v.machine)
+	return cmp.Or(g.Name, v.machine)
 }
 
 func (s *site) protectionOf(h *host, vm string) (api.Protection, error) {
@@ -141,7 +148,8 @@ func (v *vm) race() {
 	if len(v.racing) > 0 {
 		v.finishRace()
 	}
-	if wanted && v.racing == nil {
+	locks := v.disk(func(d disk) bool { return d.secret != "" }) != nil || v.onClone() // such a round can keep the VM from starting
+	if wanted && v.racing == nil && !locks {
 		v.racing = v.request(delay)
 		time.Sleep(lead)
 	}
@@ -181,7 +189,7 @@ func (v *vm) settle() {
 		if _, err := v.guest.states().find(v.newest, from); err == nil {
 			return nil
 		}
-		p, err := client.Do(v.t.Context(), v.api(v.gateway()), calls.GetProtection, calls.OfMachine{Machine: v.machine})
+		p, err := client.Do(v.t.Context(), v.api(v.gateway()), calls.GetProtection, calls.OfMachine{Machine: v.groupName()})
 		if err == nil && mayFail && r.err != nil && p.State != api.ProtectionActive && p.Reason != "" {
 			v.t.Logf("  %s: %s", p.State, p.Reason)
 			v.totals.reasons++
@@ -212,7 +220,7 @@ func (v *vm) checkPoints() {
 func (v *vm) checkPoint(p api.Snapshot, from int) (state, int) {
 	content := state{}
 	for _, volume := range p.Volumes {
-		data, disk := make([]byte, volume.Size), strings.TrimPrefix(volume.Name, v.machine+"-")
+		data, disk := make([]byte, volume.Size), volume.Name[strings.LastIndex(volume.Name, "-")+1:]
 		if disk == "uefi" { // the firmware is compared in the VMs that Weir writes
 			continue
 		}

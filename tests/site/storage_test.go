@@ -98,6 +98,7 @@ func (v *vm) plugEncrypted() {
 	}
 	d := data.inFile("raw", v.file("luks", v.encrypted), "<encryption format='luks'><secret type='passphrase' uuid='"+secret+"'/></encryption>")
 	d.secret, d.opaque = diskSecret, true
+	v.finishRace()
 	v.plug(d, content)
 	v.start()
 	v.passTime()
