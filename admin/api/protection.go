@@ -91,6 +91,7 @@ type VerifyMachine struct {
 	Equal   bool           `json:"equal" doc:"the copy equals the machine, and no untracked change was found"`
 	Suspect *SuspectPoints `json:"suspect,omitempty" doc:"the copy differed; it was repaired, unless there is an error"`
 	Error   string         `json:"error,omitempty" doc:"why the comparison was not completed"`
+	Damaged bool           `json:"damaged,omitempty" doc:"a restore has left damage on a disk, so the copy is right and was not changed; error has the details"`
 }
 
 // ProtectionPause is the request to suspend the rounds of a machine.
