@@ -12,7 +12,9 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/backup"
+	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
+	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -62,4 +64,56 @@ func TestBackupHasTheClusterSettings(t *testing.T) {
 		})
 		ok(nil, os.Truncate(file, 10))
 	}
+}
+
+// A node that replaces a lost one refuses a revoked certificate from its start, and locks a group again when its gateway has sent it.
+//
+//weir:extra
+func TestBackupHasRevocationsAndLocks(t *testing.T) {
+	ctx, ok := t.Context(), ending(t, nil)
+	c, gatewayConfig := siteConfigs(t)
+	c.Listen = testenv.Address(t)
+	gatewayConfig.Providers = []string{c.Listen}
+	stolen := filepath.Join(t.TempDir(), "stolen")
+	authority, err := certs.OpenAuthority(filepath.Join(filepath.Dir(c.Certs), "ca"))
+	ok(nil, err)
+	ok(authority.Issue(stolen, certs.Gateway, "stolen", time.Now()))
+	callAsThief := func() error {
+		identity, err := certs.Open(stolen)
+		ok(nil, err)
+		conn, err := rpc.Dial(rpc.ClientOptions{Addresses: gatewayConfig.Providers, TLS: identity.TLS()})
+		ok(nil, err)
+		defer conn.Close()
+		_, err = rpc.NewProviderClient(conn).Status(ctx, &rpc.StatusRequest{})
+		return err
+	}
+	node := start(t, api.RoleProvider, c)
+	gateway := start(t, api.RoleGateway, gatewayConfig)
+	ok(gateway.volumes.CreateVolume(ctx, api.VolumeCreate{Name: "v", Size: 1 << 20}))
+	ok(gateway.points.CreateSnapshot(ctx, "main", "first"))
+	stop(t, gateway)
+	ok(nil, callAsThief())
+	ok(node.API().Rights.Revoke(ctx, api.Revocation{Name: "stolen", Role: "gateway"}))
+	ok(node.policies.SetLock(ctx, "g1/main", api.LockSet{Days: 30, QuotaBytes: 64 << 20}))
+	ok(node.cluster.Refresh(ctx))
+
+	for range 2 { // the second backup is made while the lock is pending
+		var archive bytes.Buffer
+		ok(nil, node.overview.Backup(&archive))
+		stop(t, node)
+		c.Data = filepath.Join(t.TempDir(), "new")
+		ok(backup.Load(&archive, c.Data))
+		node = start(t, api.RoleProvider, c)
+		ending(t, rpc.ErrRevoked)(nil, callAsThief())
+		testenv.Eventually(t, "the backup is applied", func() error {
+			_, err := os.Stat(filepath.Join(c.Data, backup.ClusterFile))
+			return err
+		})
+	}
+	defer stop(t, node)
+	defer stop(t, start(t, api.RoleGateway, gatewayConfig))
+	testenv.Until(t, "the group is locked", func() bool {
+		l, _ := node.policies.Lock(ctx, "g1/main")
+		return l.Days == 30 && l.QuotaBytes == 64<<20
+	})
 }

@@ -88,7 +88,8 @@ func (n *Node) open() error {
 	m := members.New(n.ctx, n.raft, n.port, n.peers, members.Options{
 		TLS: o.TLS, Join: o.Join, ReplicationFactor: o.ReplicationFactor, KeepLast: o.KeepLast, KeepLastSet: o.keepLastSet,
 		VoterGoneAfter: o.voterGoneAfter, AuthorityCertificate: o.AuthorityCertificate, Authority: o.Authority, Renew: o.Renew, Issued: o.Issued,
-		SavedRoster: n.folder.SavedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
+		RestoredRoster: restoredRoster(o.Revocations),
+		SavedRoster:    n.folder.SavedRoster(), Report: report.Local, Contacts: n.contacts, Audit: o.Audit, Now: o.Now, Clock: o.clock, Logger: n.log,
 	})
 	n.members = m
 	objects := cloud.NewCollector(n.raft, m.Reports, m.Levels, o.fault, n.log)

@@ -65,6 +65,8 @@ type Options struct {
 	PackBytesMax      int64 // limit of the wire packs kept here; 0: none
 	ReserveBytes      int64 // free space at which new packs are refused (see package reserve); 0: no reserve at all
 
+	Revocations []byte // Node.Revocations from a restored backup; these certificates are refused from the start
+
 	// Writeback paces the writes of packs and standby disks that share a disk with a gateway in the same process. It may be nil.
 	Writeback *writeback.Pacer
 

@@ -22,6 +22,7 @@ type Admission struct {
 	registrar *registrar
 	audit     port.Audit
 	seen      seenKeys
+	restored  meta.Roster // from a backup; its revocations apply even before they are committed
 
 	mu          sync.Mutex
 	savedRoster meta.Roster                // the roster saved before the node last stopped; zero once it has caught up
@@ -40,6 +41,16 @@ func (a *Admission) roster() meta.Roster {
 	}
 	if a.savedRoster.Version() > r.Version() {
 		return a.savedRoster
+	}
+	return r
+}
+
+// rosterFor returns the roster that decides about a key.
+func (a *Admission) rosterFor(k meta.Key) meta.Roster {
+	r := a.roster()
+	_, listed := r.Find(k)
+	if saved, _ := a.restored.Find(k); !listed && saved.Standing == meta.Revoked {
+		return a.restored
 	}
 	return r
 }
@@ -65,7 +76,7 @@ func (a *Admission) admit(who port.Identity, joining bool) error {
 	if who.Key.Hash == a.raft.Identity().Key.Hash {
 		return nil
 	}
-	listed, err := rights.Admit(a.roster(), rights.Peer{Key: who.Key, Authority: a.raft.Identity().Issuer, Joining: joining,
+	listed, err := rights.Admit(a.rosterFor(who.Key), rights.Peer{Key: who.Key, Authority: a.raft.Identity().Issuer, Joining: joining,
 		Known: func() bool { return a.known(who.Key.Subject) }})
 	if err == nil && !listed && a.current() {
 		a.seen.add(who.Key)

@@ -29,6 +29,7 @@ type Options struct {
 	Renew                func(*x509.Certificate) ([]byte, error)
 	Issued               func() []*x509.Certificate
 	SavedRoster          meta.Roster // the roster saved before the node last stopped
+	RestoredRoster       meta.Roster // from a backup
 
 	Report   func() *peer.ReportReply // returns this node's report
 	Contacts *contact.Tracker
@@ -56,7 +57,8 @@ func New(ctx context.Context, s *consensus.Server, at *port.Port, others *port.P
 	p := &Parts{}
 	p.Reports = &Reports{raft: s, peers: others, contacts: opt.Contacts, discovery: s.Discovery, report: opt.Report, clock: opt.Clock, log: log}
 	p.Levels = &Levels{raft: s, reports: p.Reports, keepLastSet: opt.KeepLastSet}
-	p.Admission = &Admission{raft: s, audit: opt.Audit, savedRoster: opt.SavedRoster, provisional: map[meta.KeyHash]time.Time{}}
+	p.Admission = &Admission{raft: s, audit: opt.Audit, savedRoster: opt.SavedRoster, restored: opt.RestoredRoster,
+		provisional: map[meta.KeyHash]time.Time{}}
 	p.Registrar = &registrar{ctx: ctx, opt: &opt, raft: s, peers: others, admission: p.Admission, levels: p.Levels, log: log}
 	p.Admission.registrar = p.Registrar
 	p.Membership = &Membership{ctx: ctx, opt: &opt, raft: s, reports: p.Reports, levels: p.Levels, registrar: p.Registrar, log: log}

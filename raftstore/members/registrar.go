@@ -248,3 +248,10 @@ func (r *registrar) maintain(ctx context.Context) error {
 }
 
 func (r *registrar) Upgraded() bool { return consensus.View(r.raft, (*meta.State).Level) >= LevelLocks }
+
+// Restore adds the roster of a backup.
+func (r *registrar) Restore(ctx context.Context, cmd *meta.SetKeys) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.setLocked(ctx, cmd)
+}

@@ -134,11 +134,17 @@ func compareBearers(a, b Subject) int {
 	return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name))
 }
 
-func (r *Roster) code(c *coder) {
-	version, all := r.version, SetKeys{Keys: r.Keys(), Leaked: r.leaked}
+// AsCommand returns the command that turns the zero Roster into r.
+func (r Roster) AsCommand() SetKeys {
+	all := SetKeys{Keys: r.Keys(), Leaked: r.leaked}
 	for _, b := range slices.SortedFunc(maps.Keys(r.bans), compareBearers) {
 		all.Bans = append(all.Bans, Ban{b, r.bans[b]})
 	}
+	return all
+}
+
+func (r *Roster) code(c *coder) {
+	version, all := r.version, r.AsCommand()
 	c.uvarint(&version)
 	all.code(c)
 	if c.reading {

@@ -29,6 +29,9 @@ type settings struct {
 
 	Retention        *api.Retention `json:"default_retention,omitempty"`
 	StandbyDirectory string         `json:"standby_directory,omitempty"`
+
+	Revocations []byte `json:"revocations,omitempty"`
+	Locks       []lock `json:"locks,omitempty"`
 }
 
 type host struct {
@@ -76,14 +79,15 @@ func (m *Mirror) path(name string) string { return filepath.Join(m.Proc.Config.D
 func (m *Mirror) save(ctx context.Context, cached *rpc.StatusReply) error {
 	path := m.path(backup.ClusterFile)
 	stored, _ := os.ReadFile(path) // a missing or damaged file is replaced
-	if text, err := m.encode(cached); err != nil || bytes.Equal(text, stored) {
+	pending := m.setPendingLocks(ctx, decodeOrEmpty(stored).Locks, cached)
+	if text, err := m.encode(cached, pending); err != nil || bytes.Equal(text, stored) {
 		return err
 	}
 	st, err := m.currentStatus(ctx)
 	if err != nil {
 		return err
 	}
-	text, err := m.encode(st)
+	text, err := m.encode(st, pending)
 	if err == nil {
 		err = m.Proc.Files.FS().MkdirAll(filepath.Dir(path))
 	}
@@ -101,7 +105,7 @@ func (m *Mirror) currentStatus(ctx context.Context) (*rpc.StatusReply, error) {
 	return m.Cluster.Refresh(ctx)
 }
 
-func (m *Mirror) encode(st *rpc.StatusReply) ([]byte, error) {
+func (m *Mirror) encode(st *rpc.StatusReply, pending []lock) ([]byte, error) {
 	saved, err := m.Plans.Export()
 	if err != nil {
 		return nil, err
@@ -115,8 +119,25 @@ func (m *Mirror) encode(st *rpc.StatusReply) ([]byte, error) {
 			s.Hosts = append(s.Hosts, host{h.GetRole(), h.GetName(), h.GetSite()})
 		}
 	}
+	s.Revocations = m.Cluster.LocalNode.Revocations()
+	s.Locks = append(locksOf(st), pending...)
 	return json.Marshal(s)
 }
+
+func decodeOrEmpty(text []byte) (s settings) {
+	if json.Unmarshal(text, &s) != nil {
+		return settings{}
+	}
+	return s
+}
+
+// RestoredRevocations returns the revocations of a backup that was restored to a data directory, until the node has applied them.
+func RestoredRevocations(data string) []byte {
+	text, _ := os.ReadFile(filepath.Join(data, backup.RestoredClusterFile)) // Sync reports a damaged file
+	return decodeOrEmpty(text).Revocations
+}
+
+const contents = "the revocations, the locks, the recovery plans, the sites, the defaults and the minimum retention"
 
 // restore applies a restored file, unless the node has joined other nodes, whose settings are newer.
 func (m *Mirror) restore(ctx context.Context, text []byte) error {
@@ -126,19 +147,25 @@ func (m *Mirror) restore(ctx context.Context, text []byte) error {
 	}
 	var s settings
 	if err := json.Unmarshal(text, &s); err != nil {
-		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("%s is damaged: %v. Set the recovery plans, the sites, the defaults and the minimum retention again",
+		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("%s is damaged: %v. Set "+contents+" again",
 			m.path(backup.RestoredClusterFile), err))
 	} else if len(st.GetNodes()) == 1 {
 		if err := m.addMissing(ctx, s, st); err != nil {
 			return err
 		}
-		m.Proc.Event("info", "backup.restored", "the recovery plans, the sites, the defaults and the minimum retention were taken from the backup")
+		if err := m.markLocksPending(s); err != nil {
+			return err
+		}
+		m.Proc.Event("info", "backup.restored", contents+" were taken from the backup")
 	}
 	return m.Proc.Files.Rename(m.path(backup.RestoredClusterFile), m.path(backup.ClusterFile))
 }
 
 // addMissing changes no setting that the cluster has, so it can be repeated.
 func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply) error {
+	if err := m.addRevocations(ctx, s.Revocations); err != nil {
+		return err
+	}
 	if st.GetMinimumDays() == 0 && s.MinimumDays > 0 {
 		if _, err := m.Policies.SetMinimumRetention(ctx, api.MinimumRetentionSet{Days: s.MinimumDays}); err != nil {
 			return err
@@ -157,6 +184,18 @@ func (m *Mirror) addMissing(ctx context.Context, s settings, st *rpc.StatusReply
 		}
 	}
 	return m.Plans.Import(ctx, s.Plans)
+}
+
+func (m *Mirror) addRevocations(ctx context.Context, saved []byte) error {
+	if len(saved) == 0 {
+		return nil
+	}
+	err := m.Cluster.LocalNode.RestoreRevocations(ctx, saved)
+	if errors.Is(err, rpc.ErrBadRequest) {
+		m.Proc.Event("error", "backup.damaged", fmt.Sprintf("the revocations of the backup were not restored: %v. Revoke those certificates again", err))
+		return nil
+	}
+	return err
 }
 
 // addDefaults gives the standby directory to this node, whose name may differ from that of the lost one.

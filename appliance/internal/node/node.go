@@ -27,8 +27,9 @@ type Node struct {
 	proc *daemon.Process
 	Raft *raftstore.Node // nil in role gateway
 
-	PlanMover raftstore.PlanMover // set before Start
-	Seeds     *seed.Set           // set before Start
+	PlanMover   raftstore.PlanMover // set before Start
+	Revocations []byte              // set before Start
+	Seeds       *seed.Set           // set before Start
 }
 
 // New returns a node that is not running until Start.
@@ -54,12 +55,13 @@ func (s *Node) Start(ctx context.Context, l *certs.Loaded, clones raftstore.Clon
 		DiskPlace: func(path string) error {
 			return cmp.Or(s.proc.CheckOutsideData(config.Disk{Place: path}), s.Seeds.CheckNotSeed(path))
 		},
-		DiskPlaces: places,
-		Encryption: encryption(s.proc.Config.Encryption),
-		Lending:    raftstore.DedupScope(s.proc.Config.Lending),
-		Seeds:      s.Seeds,
-		Bucket:     bucketOf(s.proc.Config.S3),
-		Bootstrap:  s.proc.Config.Bootstrap, ReplicationFactor: s.proc.Config.Replicas, KeepLast: s.proc.Config.KeepLast,
+		DiskPlaces:  places,
+		Revocations: s.Revocations,
+		Encryption:  encryption(s.proc.Config.Encryption),
+		Lending:     raftstore.DedupScope(s.proc.Config.Lending),
+		Seeds:       s.Seeds,
+		Bucket:      bucketOf(s.proc.Config.S3),
+		Bootstrap:   s.proc.Config.Bootstrap, ReplicationFactor: s.proc.Config.Replicas, KeepLast: s.proc.Config.KeepLast,
 		Clones: clones, PlanMover: s.PlanMover, Now: s.proc.Clock.Now, Logger: s.proc.Log.With("room", "provider"),
 	}
 	if s.proc.Config.Join != "" {
