@@ -14,6 +14,10 @@ func (f *fake) SetLock(_ context.Context, group string, in api.LockSet) (api.Loc
 	return api.Lock{Group: group, Days: in.Days}, nil
 }
 
+func (f *fake) ThinPoints(_ context.Context, group string, _ api.ThinRequest) (api.Thinned, error) {
+	return api.Thinned{Group: group}, nil
+}
+
 func (f *fake) MinimumRetention(context.Context) (api.MinimumRetention, error) {
 	return api.MinimumRetention{}, nil
 }

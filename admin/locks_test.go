@@ -19,6 +19,9 @@ func TestNoAdminTokenShortensALock(t *testing.T) {
 	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Days: 30}); err != nil {
 		t.Error(err)
 	}
+	if _, err := c.ThinPoints(t.Context(), "main", api.ThinRequest{}); !errors.Is(err, api.ErrForbidden) {
+		t.Errorf("thinning with an API token: %v", err)
+	}
 	if _, err := c.SetLock(t.Context(), "main", api.LockSet{Shorten: true}); !errors.Is(err, api.ErrForbidden) {
 		t.Errorf("shortening: %v", err)
 	}

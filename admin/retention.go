@@ -31,6 +31,8 @@ type Locks interface {
 	Lock(ctx context.Context, group string) (api.Lock, error)
 	// SetLock replaces a group's lock or, in a dry run, reports the space that it needs. At a gateway it returns api.ErrForbidden.
 	SetLock(ctx context.Context, group string, l api.LockSet) (api.Lock, error)
+	// ThinPoints deletes points of a group, even if the minimum retention locks them. At a gateway it returns api.ErrForbidden.
+	ThinPoints(ctx context.Context, group string, in api.ThinRequest) (api.Thinned, error)
 	MinimumRetention(ctx context.Context) (api.MinimumRetention, error)
 	// SetMinimumRetention changes the lock that all groups have. At a gateway it returns api.ErrForbidden.
 	SetMinimumRetention(ctx context.Context, m api.MinimumRetentionSet) (api.MinimumRetention, error)
@@ -80,6 +82,12 @@ func retentionRoutes(b Backend) []*route {
 				return api.Lock{}, err
 			}
 			return b.Locks.SetLock(ctx, in.Group, in.Body)
+		}),
+		jsonRoute(calls.ThinPoints, func(ctx context.Context, in calls.ToGroup[api.ThinRequest]) (api.Thinned, error) {
+			if err := checkShorten(ctx, !in.Body.DryRun, "a machine's locked history"); err != nil {
+				return api.Thinned{}, err
+			}
+			return b.Locks.ThinPoints(ctx, in.Group, in.Body)
 		}),
 		jsonRoute(calls.GetMinimumRetention, func(ctx context.Context, _ calls.None) (api.MinimumRetention, error) {
 			return b.Locks.MinimumRetention(ctx)

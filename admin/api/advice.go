@@ -73,3 +73,6 @@ func cutCommand(s string) (command, rest string) {
 func QuotaAction(group string) string {
 	return Step("replication pauses at the quota, and resumes below it; delete snapshots, shorten retention, or raise the quota", "weir group quota "+shell.Word(group)+" BYTES")
 }
+
+// FullNodeAction is the advice for a machine or group that a full provider node holds up. Only a node knows the sizes of all machines.
+var FullNodeAction = Step("free space at the provider, and replication resumes automatically; to see how, run on a provider node", "weir status")

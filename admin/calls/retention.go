@@ -13,6 +13,9 @@ var (
 		Summary: "Replace the retention rule of a group, or show what a rule would delete",
 		State:   part(GetRetention, func(p api.RetentionPlan) any { return p.Retention })})
 
+	ThinPoints = declare[ToGroup[api.ThinRequest], api.Thinned]("thinPoints", "POST /groups/{group}/thin", Spec{
+		Summary: "As root at a provider node: keep only one recovery point of each day, overriding the minimum retention", Role: Admin})
+
 	GetQuota = declare[OfGroup, api.Quota]("getQuota", "GET /groups/{group}/quota", Spec{
 		Summary: "Show a group's quota at the provider, and the space that its points use"})
 

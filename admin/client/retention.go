@@ -32,6 +32,11 @@ func (c *Client) Lock(ctx context.Context, group string) (api.Lock, error) {
 	return Do(ctx, c, calls.GetLock, calls.OfGroup{Group: group})
 }
 
+// ThinPoints deletes all but one of a group's recovery points of each day.
+func (c *Client) ThinPoints(ctx context.Context, group string, in api.ThinRequest) (api.Thinned, error) {
+	return Do(ctx, c, calls.ThinPoints, calls.ToGroup[api.ThinRequest]{Group: group, Body: in})
+}
+
 // SetLock replaces the lock of a group.
 func (c *Client) SetLock(ctx context.Context, group string, in api.LockSet) (api.Lock, error) {
 	return Do(ctx, c, calls.SetLock, calls.ToGroup[api.LockSet]{Group: group, Body: in})

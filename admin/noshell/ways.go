@@ -66,6 +66,7 @@ var replaced = map[string]Way{
 	"weir provider":         bySettings,
 	"weir provider recover": {"“Recover from this node” on the page System of that node", ""},
 	"weir setup":            bySetup,
+	"weir snapshot thin":    {"Type f on the screen of a node's appliance, or enlarge its data disk", guide + "#add-space"},
 	"weir up":               bySettings,
 }
 

@@ -28,6 +28,13 @@ func setLock(at, name string, days uint32, shorten bool) command {
 	return c
 }
 
+// thinPoints must spare snapshots, pinned points and those of the group's own lock.
+func thinPoints(at, name string) command {
+	return plain(at, "snapshot thin "+name+" --yes", func(ctx context.Context, _ *world, d *client.Client) error {
+		return errorOf(d.ThinPoints(ctx, name, api.ThinRequest{}))
+	})
+}
+
 // checkLocks checks that every point that was locked before the step is still there, with its name, even if a command names it.
 func (m *model) checkLocks(after *state, scope []command) error {
 	if slices.ContainsFunc(scope, func(c command) bool { return c.unlocks }) {
@@ -120,6 +127,7 @@ func (c *chooser) policyCommands(s *state, at target) []alternative {
 	return []alternative{
 		{5, setLock(prefer(c, []string{node}, gateways), full, uint32(c.rng.IntN(4)), false)},
 		{when(locked, 5, 1), setLock(node, full, uint32(c.rng.IntN(2)), true)},
+		{3, thinPoints(node, full)},
 		{4, setSchedule(gw, group, schedule, time.Duration(c.rng.IntN(4))*24*time.Hour)},
 		{when(scheduled, 5, 1), deleteSchedule(gw, group, schedule)},
 		{6, namePoint(gw, group, pick(c, snapshotNames))},

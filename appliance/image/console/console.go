@@ -23,6 +23,7 @@ type Machine interface {
 	ReplaceNetwork(ctx context.Context, cards []api.NetworkCard) error
 	ResetPassword(ctx context.Context, user, password string) error
 	Start(ctx context.Context, roles []string) error
+	ThinPoints(ctx context.Context, machine string, in api.ThinRequest) (api.Thinned, error)
 }
 
 // Versions manages the versions on the boot partition.
@@ -69,7 +70,8 @@ var actions = []action{
 	{"w", "reset a password", (*Console).resetPassword},
 	{"r", "restart", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "reboot") }},
 	{"p", "power off", func(c *Console, ctx context.Context) error { return c.Run(ctx, "systemctl", "poweroff") }},
-	{"u", "update from an attached disk", (*Console).update},
+	{"f", "free space", (*Console).freeSpace},
+	{"u", "update from disk", (*Console).update},
 	{"b", "roll back the update", (*Console).rollback},
 }
 

@@ -56,6 +56,12 @@ func (f *fake) Start(_ context.Context, roles []string) error {
 	f.did = append(f.did, "start "+strings.Join(roles, ","))
 	return nil
 }
+func (f *fake) ThinPoints(_ context.Context, machine string, in api.ThinRequest) (api.Thinned, error) {
+	if !in.DryRun {
+		f.did = append(f.did, "thin "+machine)
+	}
+	return api.Thinned{Deleted: 5, Unlocked: 4}, nil
+}
 func (f *fake) Env() (slots.Env, error) { return f.env, nil }
 func (f *fake) Running() string         { return "1" }
 func (f *fake) OnTrial() bool           { return true }
@@ -83,6 +89,7 @@ func TestConsole(t *testing.T) {
 		did   []string
 		says  []string
 	}{
+		"free space":     {typed: "f\nweb\nno\nf\ndb\nyes\n", did: []string{"thin db"}, says: []string{"of which 4 are locked"}},
 		"nothing":        {"\n\n", fake{unset: "attach a seed"}, nil, []string{"not set up yet", "set up a trial", "address 10.0.2.15"}},
 		"no such letter": {"x\n", fake{}, nil, []string{`"x" is not one of the letters`}},
 		"set up by DHCP": {"s\nyes\ngw\n\n", fake{unset: "why"}, []string{"systemctl stop weir-welcome.service", "start up"}, []string{"vdb: empty", "set up as up"}},

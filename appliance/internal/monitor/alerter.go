@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/monitor/alerts"
+	"github.com/weirstor/weir/appliance/internal/monitor/nodehealth"
 	"github.com/weirstor/weir/replicate/codec"
 )
 
@@ -173,6 +174,9 @@ func (a *Alerter) lagRules(groups []api.Group) map[string]alerts.Rule {
 func (a *Alerter) facts(now time.Time, st api.Status) *alerts.Facts {
 	f := &alerts.Facts{Now: now, Status: st, Lag: make(map[string]api.Lag),
 		Mismatch: make(map[string]string), Scrambled: make(map[string]alerts.Rise)}
+	if seen, _, _ := a.overview.cluster.Latest(); seen != nil && a.overview.cluster.LocalNode != nil {
+		f.StoreAction = nodehealth.SpaceAction(seen, a.overview.cluster.LocalNode.Name())
+	}
 	if a.proc.HasGateway() {
 		for _, g := range a.groups.Serving() {
 			f.Lag[g.Name] = g.ExplainLag()

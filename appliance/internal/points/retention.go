@@ -54,7 +54,11 @@ func (s *Policies) SetRetention(ctx context.Context, group string, in api.Retent
 		if err == nil && plan.Retention != r { // the leader would keep fewer points than requested
 			return api.RetentionPlan{}, apierr.FromCluster(fmt.Errorf("%w: the cluster's leader is too old to support minutely retention", rpc.ErrTooOld))
 		}
-		if plan.Default = follows; err != nil || in.DryRun {
+		if seen, _, _ := s.cluster.LatestOf(id); seen.GetKept().GetLockDays() == 0 {
+			plan.Locked = seen.GetKept().GetLockedPoints()
+		}
+		plan.Default = follows
+		if err != nil || in.DryRun {
 			return plan, err
 		}
 		if _, err := rpc.NewPointsClient(s.cluster.Conn).SetRule(ctx, &rpc.SetRuleRequest{Group: id.UUID[:], Rule: rule, FollowDefault: follows}); err != nil {

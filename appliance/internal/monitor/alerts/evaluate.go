@@ -25,6 +25,7 @@ type Facts struct {
 	Certificates map[string]time.Time
 	Scrambled    map[string]Rise   // by volume
 	Twins        map[string]string // machines that share an initiator name, by that name and volume
+	StoreAction  string            // how to free space in the store of this process's node; empty if it has none
 }
 
 // Evaluate returns the observations of all rules for f.
@@ -47,7 +48,7 @@ func Evaluate(f *Facts) (out []Observation) {
 		out = append(out, observeNodes(c)...)
 	}
 	for _, s := range f.Status.Space {
-		out = append(out, observeSpace(s))
+		out = append(out, observeSpace(s, f.StoreAction))
 	}
 	for file, end := range f.Certificates {
 		verb := "expires"

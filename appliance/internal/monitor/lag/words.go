@@ -112,7 +112,7 @@ func (f *Facts) describeSpace() (reason, action string) {
 		return "the provider accepts no new points: " + f.Refused.Error(), api.QuotaAction(f.Group)
 	}
 	var reasons []string
-	action = "free space on the provider nodes, delete snapshots, or shorten retention; replication resumes automatically"
+	action = api.FullNodeAction
 	for _, x := range f.faults(api.FaultNodeFull) {
 		reasons = append(reasons, x.Reason)
 	}

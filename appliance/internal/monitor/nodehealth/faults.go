@@ -22,7 +22,7 @@ func Faults(st *rpc.StatusReply) []api.ClusterFault {
 			full = append(full, api.ClusterFault{Kind: api.FaultNodeFull, Node: name,
 				Reason: fmt.Sprintf("the disk of provider node %s is full (%s free of %s): it stores no new points", name,
 					humanize.IBytes(n.GetFreeBytes()), humanize.IBytes(n.GetDiskBytes())),
-				Action: "free space on " + name + ", delete snapshots, or shorten retention; the node catches up automatically"})
+				Action: SpaceAction(st, name)})
 		}
 		if text := n.GetBucketError(); text != "" {
 			buckets = append(buckets, api.ClusterFault{Kind: api.FaultBucket, Node: name,

@@ -56,6 +56,9 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 
 func showRetention(p *output.Printer, plan api.RetentionPlan, dry bool) {
 	p.Line("group %s keeps %s, and named points", plan.Group, plan.Retention.Text())
+	if plan.Locked > 1 {
+		p.Line("the minimum retention also keeps %d locked points; to free their space, see: weir snapshot thin --help", plan.Locked)
+	}
 	if len(plan.Drops)+plan.Unlisted == 0 {
 		return
 	}

@@ -33,6 +33,7 @@ func SnapshotCommand() *cobra.Command {
 		serveCommand(r),
 		exportCommand(r),
 		retentionCommand(r),
+		thinCommand(r),
 		nameSnapshotCommand(r),
 		scheduleCommand(r),
 		deleteSnapshotCommand(r),
@@ -76,6 +77,8 @@ func showSnapshots(p *output.Printer, list []api.Snapshot) {
 		switch {
 		case s.Lost:
 			name += " (lost)"
+		case s.Stalled:
+			name += " (not stored yet)"
 		case s.Damaged:
 			name += " (damaged)"
 		case s.Suspect:
