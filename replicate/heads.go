@@ -20,6 +20,8 @@ type Head struct {
 
 	// Readable is the newest point that can be read, if the provider cannot ingest Point. Otherwise it is zero.
 	Readable RetainedPoint
+	// Stall is why the provider cannot ingest Point at present. It is empty if the provider can, or if the cause is damage.
+	Stall string
 }
 
 // HandedOver reports whether the last owner handed the group over, with all of its writes included in h.Point.
@@ -60,6 +62,9 @@ func (r *Remote) Head(ctx context.Context, group ident.GroupID) (Head, error) {
 		}
 		if s := g.Obstacle(); err == nil && s.GetBase() != nil {
 			h.Readable, err = RetainedPointOf(&rpc.PointInfo{Point: s.GetBase(), Volumes: s.GetVolumes()})
+		}
+		if s := g.GetStalled(); s != nil {
+			h.Stall = s.StallCause()
 		}
 		return h, err
 	}

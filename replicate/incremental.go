@@ -32,6 +32,8 @@ type IncrementalRestore struct {
 	into   *intercept.Restoring
 	lost   []LostBlocks
 	failed bool // a write or a sync has failed, so the directory must be read again
+
+	handedOver ident.Point // the head, if its last owner has handed the group over
 }
 
 // NewIncrementalRestore returns an IncrementalRestore. It does no I/O.
@@ -81,6 +83,9 @@ func (s *IncrementalRestore) Finish(ctx context.Context, holder ident.UUID) (Fil
 		return Filled{}, err
 	}
 	head := origin.Point
+	if chain.HandedOver(head, holder) { // a later attempt finds this gateway as the holder
+		s.handedOver = head
+	}
 	if origin, err = s.readable(ctx, origin); err != nil {
 		return Filled{}, err
 	}
@@ -99,15 +104,24 @@ func (s *IncrementalRestore) Finish(ctx context.Context, holder ident.UUID) (Fil
 
 // readable returns head, or the newest readable point if the provider cannot read head.
 func (s *IncrementalRestore) readable(ctx context.Context, head intercept.Origin) (intercept.Origin, error) {
-	p, ok := s.opt.Provider.(headReader)
-	if !ok {
+	h, unreadable := s.opt.describeUnreadable(ctx, head.Point)
+	switch {
+	case !unreadable:
 		return head, nil
-	}
-	h, err := p.Head(ctx, s.opt.Group)
-	if err != nil || h.Point != head.Point || h.Readable.Point.IsZero() { // without an answer, reading the head shows what is wrong
-		return head, nil
+	case h.Stall != "" && head.Point == s.handedOver: // a handover must lose nothing
+		return head, fmt.Errorf("%w: the point of the handover is not stored yet, because %s", rpc.ErrStalled, h.Stall)
 	}
 	return originOf(s.opt.Group, h.Readable.Point, h.Readable.Volumes)
+}
+
+// describeUnreadable returns the provider's description of head, if it can read only an earlier point.
+func (opt *RestoreOptions) describeUnreadable(ctx context.Context, head ident.Point) (Head, bool) {
+	p, ok := opt.Provider.(headReader)
+	if !ok {
+		return Head{}, false
+	}
+	h, err := p.Head(ctx, opt.Group) // without an answer, reading the head shows what is wrong
+	return h, err == nil && h.Point == head && !h.Readable.Point.IsZero()
 }
 
 // Close closes the files and leaves the directory as it is.

@@ -134,7 +134,11 @@ func takeForImages(ctx context.Context, opt RestoreOptions, paths map[string]str
 		err = opt.matchImages(session.Volumes) // an older node has not checked them
 	}
 	if err == nil && !opt.TrustImages { // the provider may hide the content until the group is taken
-		err = CheckSwapped(ctx, opt.Content, session.Head, session.Volumes, opt.Images, paths)
+		newest := RetainedPoint{session.Head, session.Volumes}
+		if h, unreadable := opt.describeUnreadable(ctx, session.Head); unreadable {
+			newest = h.Readable
+		}
+		err = CheckSwapped(ctx, opt.Content, newest.Point, newest.Volumes, opt.Images, paths)
 	}
 	return session, origin, err
 }

@@ -26,7 +26,7 @@ func PointAt(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, t,
 			return nil, apierr.FromCluster(err)
 		}
 		for _, oldest = range page.Points {
-			if !time.Unix(0, oldest.GetTime()).After(t) {
+			if IsReadable(oldest) && !time.Unix(0, oldest.GetTime()).After(t) {
 				return oldest, nil
 			}
 		}

@@ -32,14 +32,14 @@ func NewestPoint(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID
 	return nil, cmp.Or(apierr.FromCluster(err), fmt.Errorf("%w: the group has no recovery point yet", api.ErrNotFound))
 }
 
-// FindPointOrLatest is like FindPoint, but api.LatestPoint selects the head unless a snapshot has that name. It is for an operator's
-// choice of the point to start from, and not for finding out whether a name exists.
+// FindPointOrLatest is like FindPoint, but api.LatestPoint selects the newest readable point unless a snapshot has that name. It is for
+// an operator's choice of the point to start from, and refuses one that cannot be read.
 func FindPointOrLatest(ctx context.Context, calls rpc.ProviderClient, id ident.GroupID, point string) (*rpc.PointInfo, error) {
 	p, err := FindPoint(ctx, calls, id.UUID[:], point)
 	if errors.Is(err, api.ErrNotFound) && point == api.LatestPoint {
-		return NewestPoint(ctx, calls, id)
+		return NewestReadablePoint(ctx, calls, id)
 	}
-	return p, err
+	return p, cmp.Or(err, CheckReadable(p))
 }
 
 // PointLabel names p in an event: "point 4", or "snapshot nightly (point 4)".

@@ -189,7 +189,7 @@ func Quota(g *rpc.GroupStatus) *api.Quota {
 // Snapshot converts a recovery point of the named group. head says that it is the group's newest.
 func Snapshot(group string, p *rpc.PointInfo, head bool) api.Snapshot {
 	out := api.Snapshot{Group: group, GroupID: UUID(p.GetPoint().GetGroup()), Name: p.GetName(), Point: RPCPoint(p.GetPoint()), Number: p.GetNumber(),
-		Verified: p.GetVerified(), Lost: p.GetLost(), Damaged: p.GetDamaged(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
+		Verified: p.GetVerified(), Lost: p.GetLost(), Stalled: p.GetStalled(), Damaged: p.GetDamaged(), PackBytes: p.GetPackBytes(), KeptBy: "rule"}
 	if p.GetTime() != 0 {
 		out.Time = time.Unix(0, p.GetTime())
 	}
@@ -288,6 +288,7 @@ func describeContact(out *api.Group, g *rpc.GroupStatus, now time.Time) {
 	if lag == 0 && g.GetMachine().GetKind() != "" { // a machine writes whether or not its gateway knows of a round
 		lag = max(c.PointAgeSeconds-c.UnheardSeconds, 0.001)
 	}
+	lag = max(lag, StalledLag(g, now.Add(-unheard)).Seconds())
 	if m.LagMs != nil {
 		c.LagSeconds = &lag
 	}

@@ -2,6 +2,7 @@ package describe
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -9,11 +10,10 @@ import (
 	"github.com/weirstor/weir/replicate/rpc"
 )
 
-// Unreadable returns how many of a group's newest points no node can ingest. It is 0 until the nodes have considered the head,
-// because that may be the commit that repairs the group.
+// Unreadable returns how many of a group's newest points no node can ingest.
 func Unreadable(g *rpc.GroupStatus) uint64 {
-	if s := g.GetStuck(); s != nil && s.GetKnown() >= g.GetNumber() {
-		return g.GetNumber() - min(s.GetNumber(), g.GetNumber())
+	if s := g.Obstacle(); s != nil {
+		return g.GetNumber() - s.GetNumber()
 	}
 	return 0
 }
@@ -25,11 +25,37 @@ func AtReadablePoint(g *rpc.GroupStatus) *rpc.GroupStatus {
 		return g
 	}
 	g = proto.CloneOf(g)
-	s := g.GetStuck()
+	s := g.Obstacle()
 	if c := g.GetContact(); c != nil && c.LagMs != nil {
 		c.LagMs = proto.Int64(max(c.GetLagMs(), (g.GetHeadTime()-s.GetTime())/1e6))
 	}
 	g.Head, g.HeadTime = s.GetBase(), s.GetTime()
 	g.Volumes = slices.DeleteFunc(s.GetVolumes(), func(v *rpc.VolumeState) bool { return ident.IsIncoming(v.GetName()) })
 	return g
+}
+
+// StalledLag returns the least lag at the given time of a group whose newest points the nodes keep failing to ingest, or 0 for any other
+// group. Its gateway may still commit small points, which protect nothing.
+func StalledLag(g *rpc.GroupStatus, at time.Time) time.Duration {
+	if base := g.GetStalled().GetTime(); base != 0 {
+		return max(at.Sub(time.Unix(0, base)), 0)
+	}
+	return 0
+}
+
+// LacksSpace reports whether the cluster has no space for further points of a group: too few of its replicas accept packs, or none can
+// ingest them.
+func LacksSpace(st *rpc.StatusReply, g *rpc.GroupStatus) bool {
+	var full, accepting int
+	for _, n := range st.GetNodes() {
+		switch {
+		case !slices.Contains(g.GetReplicas(), n.GetName()):
+		case n.GetFull():
+			full++
+		case n.GetReachable():
+			accepting++
+		}
+	}
+	noQuorum := full > 0 && accepting <= len(g.GetReplicas())/2
+	return noQuorum || g.GetStalled().GetFull()
 }

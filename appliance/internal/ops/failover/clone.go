@@ -98,6 +98,9 @@ func (s standbySite) addClone(plan *api.Failover, g *rpc.GroupStatus, rec *clone
 		cloned := func(volume string) bool { return rec.Places[volume] != "" }
 		plan.Lacking, plan.Exempt = slices.DeleteFunc(plan.Lacking, cloned), slices.DeleteFunc(plan.Exempt, cloned)
 		plan.Disks = slices.DeleteFunc(plan.Disks, func(d api.Disk) bool { return cloned(d.Volume) })
+		if rec.Term != 0 && rec.Point.End < plan.Point.End { // a later point has become readable since
+			plan.Point = rec.Point
+		}
 	}
 	switch {
 	case s.fenceTerm(g) == 0:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
@@ -66,6 +67,8 @@ type failover struct {
 	serve     bool   // a gateway is to take the group, which needs a disk for every volume
 	onlyClone bool   // the failover is to a chosen point, in this attempt or an earlier one
 	recorded  uint64 // version of the machine's record that has this attempt's disks
+
+	fencedAt api.Point // the point to which the recorded loss refers; zero if an earlier attempt has fenced the group
 
 	// As of the latest refresh:
 	site  standbySite
@@ -145,13 +148,27 @@ func (f *failover) prepare(ctx context.Context) error {
 
 // finish serves the clone of a fenced group, if it needs one. It brings the standby disks to the newest point, and releases them.
 func (f *failover) finish(ctx context.Context) error {
-	steps := []func(context.Context) error{f.recordPlace, f.serveClone, f.ready, f.compare, f.recordPlace, f.release}
+	steps := []func(context.Context) error{f.recordPlace, f.serveClone, f.handOutDisks}
 	if f.onlyClone {
 		steps = steps[:2]
 	}
 	for _, step := range append(steps, f.awaitRecord) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("group %s is fenced, and the same command finishes its failover: %w", f.plan.Name, err)
+		}
+	}
+	return nil
+}
+
+// handOutDisks releases the standby disks at the newest readable point.
+func (f *failover) handOutDisks(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{f.ready, f.compare, f.recordPlace, f.release} {
+		err := step(ctx)
+		if errors.Is(err, errPointChanged) {
+			return f.handOutDisks(ctx)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -221,12 +238,22 @@ func (f *failover) fence(ctx context.Context) error {
 	if loss := &f.plan.Loss; loss.Known && loss.AsOf.IsZero() { // the gateway accepts writes until it learns of the fence
 		loss.AsOf = describe.Group(f.group, f.site.now).Gateway.Heard
 	}
+	end := r.GetHead().GetEnd()
+	if f.plan.Unreadable > 0 {
+		end = f.group.GetHead().GetEnd()
+	}
 	f.proc.Event("warning", "failover.fenced", fmt.Sprintf("group %s is failed over at point %d, and fenced on gateway %s; lost: %s",
-		f.plan.Name, r.GetHead().GetEnd(), f.plan.Gateway, f.plan.Loss.Text()))
-	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), lossFile, recordedLoss{r.GetTerm(), f.plan.Loss}); err != nil {
+		f.plan.Name, end, f.plan.Gateway, f.plan.Loss.Text()))
+	f.recordLoss(r.GetTerm(), f.plan.Loss)
+	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
+}
+
+// recordLoss stores what the machine loses if it starts from the point of the plan.
+func (f *failover) recordLoss(term uint64, loss api.Loss) {
+	f.fencedAt = f.plan.Point
+	if err := writeRecord(f.proc.Files, f.site.recordDir(f.group), lossFile, recordedLoss{term, loss}); err != nil {
 		f.proc.Log.Warn("cannot record what the failover has lost", "group", f.plan.Name, "error", err) // the machines matter more
 	}
-	return f.until(ctx, func() (bool, error) { return f.group.GetTerm() >= r.GetTerm(), nil }) // the node that answers may be behind
 }
 
 // until refreshes the state repeatedly until done returns true or an error.
@@ -244,23 +271,69 @@ func (f *failover) until(ctx context.Context, done func() (bool, error)) error {
 	}
 }
 
-// ready waits until every disk has reached the newest point.
+// diskPatience is how long a failover waits for a disk before it names it.
+const diskPatience = 5 * time.Second
+
+// ready waits until every disk has reached the newest readable point.
 func (f *failover) ready(ctx context.Context) error {
+	began := time.Now()
 	return f.until(ctx, func() (bool, error) {
 		if !describe.FailedOver(f.group) {
 			return false, f.takenError()
+		}
+		if f.plan.Point.Time.Before(f.fencedAt.Time) {
+			f.recordLoss(f.site.fenceTerm(f.group), lossAt(f.plan.Loss, f.fencedAt, f.plan.Point))
+		}
+		waiting, err := f.awaitedDisk()
+		if err != nil {
+			return false, err
 		}
 		p := api.Progress{What: stepReady, Unit: "bytes"}
 		for _, d := range f.plan.Disks {
 			p.Done, p.Total = p.Done+int64(d.Changed), p.Total+int64(d.Change)
 		}
-		f.report(p)
-		head, err := rpc.ToPoint(f.group.GetHead())
-		if err != nil {
-			return false, err
+		if time.Since(began) >= diskPatience {
+			p.Waiting = waiting
 		}
-		return cluster.LaggingDisk(f.plan.Disks, head) == "", f.complete()
+		f.report(p)
+		return waiting == "", f.complete()
 	})
+}
+
+// awaitedDisk applies diskSet.await to the plan.
+func (f *failover) awaitedDisk() (string, error) {
+	set := diskSet{done: f.plan.State == api.FailoverDone}
+	for _, d := range f.plan.Disks {
+		if f.site.follows(d) {
+			set.attached = append(set.attached, d)
+		} else {
+			set.released = append(set.released, d)
+		}
+	}
+	clone, err := f.site.storedClone(f.group)
+	if err != nil {
+		return "", err
+	}
+	if clone != nil {
+		set.clone = clone.Point
+	}
+	readable, err := rpc.ToPoint(f.group.GetHead())
+	if err != nil {
+		return "", err
+	}
+	return set.await(readable)
+}
+
+// refreshAtSamePoint is refresh, but returns errPointChanged if the disks of a fenced group may have advanced since the last one.
+func (f *failover) refreshAtSamePoint(ctx context.Context) error {
+	before := describe.RPCPoint(f.group.GetHead())
+	if err := f.refresh(ctx); err != nil {
+		return err
+	}
+	if describe.FailedOver(f.group) && describe.RPCPoint(f.group.GetHead()) != before {
+		return errPointChanged
+	}
+	return nil
 }
 
 // compare verifies the disks that another program may have written to.
@@ -289,6 +362,11 @@ func (f *failover) release(ctx context.Context) error {
 			return fmt.Errorf("disk %s: %w", d.Place, err)
 		}
 	}
+	if f.plan.Unreadable > 0 {
+		if err := f.refreshAtSamePoint(ctx); err != nil {
+			return err
+		}
+	}
 	rec.Done = true
 	f.proc.Event("warning", "failover.done", fmt.Sprintf("the disks of group %s are ready, and its machines can start; nothing protects them yet", f.plan.Name))
 	return f.save(rec)
@@ -297,7 +375,7 @@ func (f *failover) release(ctx context.Context) error {
 // releaseDisk detaches one disk and adds it to rec. A disk that is recorded and detached is trusted by later attempts. It is
 // therefore recorded just before it is detached, so that a crash cannot hide it, and the record is reverted if the cluster refuses.
 func (f *failover) releaseDisk(ctx context.Context, rec *released, d api.Disk) error {
-	if err := f.refresh(ctx); err != nil { // comparing may have taken hours
+	if err := f.refreshAtSamePoint(ctx); err != nil { // comparing may have taken hours
 		return err
 	}
 	before := *rec

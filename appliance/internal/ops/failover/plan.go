@@ -57,6 +57,7 @@ func readSite(ctx context.Context, s *daemon.Process, c Cluster, clones Clones) 
 	site.gateways = describe.StandbyGateways(st, site.node)
 	for _, g := range st.GetGroups() {
 		g = describe.AtReadablePoint(g)
+		failStalledDisks(site.disks, g)
 		if clone, damage := site.storedClone(g); len(g.GetVolumes()) > 0 || clone != nil || damage != nil { // plan reports a damaged record
 			site.groups = append(site.groups, g)
 		} else if g.GetHeadTime() != 0 {
@@ -258,6 +259,9 @@ func (s standbySite) standbyPlan(g *rpc.GroupStatus, in api.FailoverRequest) (ap
 		return out, err
 	case rec.Done:
 		out.State = api.FailoverDone
+		if !g.GetMachine().GetLive().GetPoint().GetChosen() { // addClone sets a chosen one
+			out.Point = startPoint(out.Point, out.Live, s.node)
+		}
 	case describe.FailedOver(g):
 		out.State = api.FailoverFenced
 	case describe.HasLeft(g):
