@@ -203,7 +203,7 @@ func (t *timeline) draw(axis timeAxis, points []api.Snapshot, marks []landmark, 
 		}
 		bar := &t.Bars[len(t.Bars)-1]
 		bar.Snapshot, bar.Sent, t.Largest = p, max(bar.Sent, p.PackBytes), max(t.Largest, p.PackBytes)
-		bar.Trouble = bar.Trouble || p.Lost || p.Damaged || p.Suspect
+		bar.Trouble = bar.Trouble || p.Lost || p.Stalled || p.Damaged || p.Suspect
 		bar.Selected = bar.Selected || selected != nil && samePoint(selected.Point, p.Point)
 		for _, l := range marks {
 			if samePoint(l.Point, p.Point) && !slices.ContainsFunc(bar.Marks, func(o landmark) bool { return o.Kind == l.Kind }) {

@@ -138,7 +138,7 @@ func refusedHealth(group string, refused error) api.Health {
 	case errors.Is(refused, rpc.ErrQuota):
 		h.Rule, h.Action = api.RuleQuota, api.QuotaAction(group)
 	case errors.Is(refused, rpc.ErrFull):
-		h.Rule, h.Action = api.FaultNodeFull, "free space on the provider nodes, delete snapshots, or shorten retention; replication resumes automatically"
+		h.Rule, h.Action = api.FaultNodeFull, api.FullNodeAction
 	case errors.Is(refused, rpc.ErrNoQuorum):
 		h.Rule, h.Action = api.FaultMajority, api.Step("start the provider nodes that are unreachable; to list them", "weir cluster status")
 	case errors.As(refused, new(*rpc.UnreachableLeader)):

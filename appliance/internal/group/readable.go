@@ -11,6 +11,7 @@ import (
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
+	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/intercept"
 	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -32,6 +33,9 @@ func (g *Group) awaitReadable(ctx context.Context, p *rpc.PointInfo) error {
 	for g.confirm(ctx, g.PointOrResent(point), false) != nil {
 		if err := g.CheckCommitting(); err != nil {
 			return err
+		}
+		if why := g.stallText(); why != "" {
+			return fmt.Errorf("%w: %s", api.ErrUnavailable, why)
 		}
 		if backoff.Sleep(ctx, diskPause) != nil {
 			return apierr.Timeout(ctx, g.Cluster.WaitReason("the point is committed, but no provider node has verified it yet"))
@@ -61,7 +65,21 @@ func (g *Group) lagAt(now time.Time, p intercept.Pending) (lag time.Duration) {
 		lag = protector.PointAge(now)
 	}
 	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
-	return max(lag, time.Duration(seen.GetUnverifiedMs())*time.Millisecond, 0)
+	return max(lag, time.Duration(seen.GetUnverifiedMs())*time.Millisecond, describe.StalledLag(seen, now))
+}
+
+// stall returns rpc.GroupStatus.Stalled from the cached status of the cluster.
+func (g *Group) stall() *rpc.Stuck {
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	return seen.GetStalled()
+}
+
+// stallText explains why a committed point does not become readable, or returns "".
+func (g *Group) stallText() string {
+	if s := g.stall(); s != nil {
+		return "the point is committed, but cannot be read yet, because " + s.StallCause()
+	}
+	return ""
 }
 
 // stuckHealth reports a group whose newest points no provider node can ingest.

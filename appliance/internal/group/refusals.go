@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/config"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -19,13 +20,20 @@ import (
 // ErrRefused means that the provider refuses a group's commits, and that waiting does not help. It wraps api.ErrConflict.
 var ErrRefused = fmt.Errorf("%w: the provider accepts no more data", api.ErrConflict)
 
-// CheckAccepted returns ErrRefused if the group has been purged at the provider, or if its quota is holding up a commit. The
-// shipper keeps retrying in both cases.
+// CheckAccepted returns ErrRefused if the group has been purged at the provider, or if its quota or a full node is holding up a
+// point. The shipper keeps retrying in all cases.
 func (g *Group) CheckAccepted(ctx context.Context) error {
 	if err := g.checkNotPurged(); err != nil {
 		return err
 	}
-	if g.Shipper == nil || !errors.Is(g.Shipper.Status().Refused, rpc.ErrQuota) {
+	if g.Shipper == nil {
+		return nil
+	}
+	refused := g.Shipper.Status().Refused
+	if errors.Is(refused, rpc.ErrFull) || g.stall().GetFull() {
+		return g.CheckProviderSpace(ctx)
+	}
+	if !errors.Is(refused, rpc.ErrQuota) {
 		return nil
 	}
 	if _, err := g.Cluster.Refresh(ctx); err != nil { // the quota may have been raised since the refusal
@@ -36,6 +44,15 @@ func (g *Group) CheckAccepted(ctx context.Context) error {
 			"delete snapshots, or raise the quota with: weir group quota %s SIZE", shell.Word(g.Name))
 	}
 	return nil
+}
+
+// CheckProviderSpace returns ErrRefused if the cluster answers that it has no space for further points of the group.
+func (g *Group) CheckProviderSpace(ctx context.Context) error {
+	st, err := g.Cluster.Refresh(ctx)
+	if err != nil || !describe.LacksSpace(st, cluster.GroupByID(st, g.Path.ID().String())) {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w, because its disk is full", ErrRefused), "%s", api.FullNodeAction)
 }
 
 func (g *Group) checkNotPurged() error {

@@ -107,18 +107,23 @@ func (g *Group) AwaitDisks(ctx context.Context, point ident.Point, volume ident.
 				return nil, err
 			}
 			why = said.note(err)
+			if stalled := g.stallText(); stalled != "" {
+				report(api.Progress{What: "storing the point", Waiting: stalled})
+			}
 		case listErr == nil:
 			if err := cluster.StalledDisk(disks, &failing, time.Now()); err != nil {
 				return nil, err
 			}
 			why = cluster.LaggingDisk(disks, point)
-			report(diskProgress(disks, point))
+			progress := diskProgress(disks, point)
+			progress.Waiting = g.stallText()
+			report(progress)
 			written.Update(ctx, laggingPosition(disks, point))
 		case ctx.Err() == nil && !errors.Is(listErr, context.DeadlineExceeded): // a timeout of a busy cluster is retried
 			return nil, listErr
 		}
 		if backoff.Sleep(ctx, diskPause) != nil {
-			return nil, apierr.Timeout(ctx, g.Cluster.WaitReason(why))
+			return nil, apierr.Timeout(ctx, g.Cluster.WaitReason(cmp.Or(g.stallText(), why)))
 		}
 	}
 }

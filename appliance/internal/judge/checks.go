@@ -138,10 +138,7 @@ func (j *judgement) checkPoints() {
 	if g.Quota != nil && g.Quota.Full {
 		j.report(unprotected, api.RuleQuota, j.subject()+" has reached its quota, so the provider accepts no new points", api.QuotaAction(j.name))
 	}
-	if describe.Unreadable(j.Cluster) > 0 {
-		j.report(unprotected, api.FaultNodeLacks, "the newest recovery points of "+j.subject()+" cannot be read, because data at the provider is damaged",
-			api.Step("check the disks of the provider nodes; the gateway resends the affected blocks automatically. To repair from other nodes", "weir scrub"))
-	}
+	j.checkReadable()
 	if j.lacksProtector() {
 		j.add(finding{effect: unprotected, rule: api.RuleUnprotected, stopsPlan: true,
 			text: "nothing copies machine " + j.out.Name + ", so a failover would lose all that it has written since its last round",
@@ -155,6 +152,20 @@ func (j *judgement) checkPoints() {
 		j.add(finding{effect: behind, rule: api.RuleLag, next: j.detailsCommand(),
 			text:   fmt.Sprintf("%s is %s behind, more than its limit of %s", j.subject(), api.Age(g.LagSeconds), api.Age(limit)),
 			action: api.Step("to see what slows it down"+onGateway(g), "weir group lag "+shell.Word(g.Name))})
+	}
+}
+
+func (j *judgement) checkReadable() {
+	text := "the newest recovery points of " + j.subject() + " cannot be read, because "
+	switch stalled := j.Cluster.GetStalled(); {
+	case j.Cluster.Obstacle() == nil:
+	case stalled.GetFull():
+		j.report(unprotected, api.FaultNodeFull, text+stalled.StallCause(), api.FullNodeAction)
+	case stalled != nil:
+		j.report(unprotected, api.FaultNodeLacks, text+stalled.StallCause(), "remove that cause; the nodes keep trying")
+	default:
+		j.report(unprotected, api.FaultNodeLacks, text+"data at the provider is damaged",
+			api.Step("check the disks of the provider nodes; the gateway resends the affected blocks automatically. To repair from other nodes", "weir scrub"))
 	}
 }
 

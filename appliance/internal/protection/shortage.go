@@ -73,7 +73,8 @@ func mayGiveUpCopy(g *group.Group) bool {
 		return false
 	}
 	seen, _, err := g.Cluster.LatestOf(g.Path.ID())
-	atProvider := err == nil && seen.GetHead() != nil && seen.GetStuck() == nil && len(seen.GetLost()) == 0 && g.RemainingHead() == nil
+	atProvider := err == nil && seen.GetHead() != nil && seen.GetStuck() == nil && seen.GetStalled() == nil &&
+		len(seen.GetLost()) == 0 && g.RemainingHead() == nil
 	return atProvider && g.CheckReplicating() == nil && !g.CutoverRunning()
 }
 

@@ -433,7 +433,7 @@ func filledText(f replicate.Filled) string {
 	text := fmt.Sprintf("was filled from point %s: %d KiB were fetched, %d KiB of its old content had the right hashes",
 		f.Point, f.Fetched>>10, f.Near>>10)
 	if !f.Unreadable.IsZero() {
-		text += fmt.Sprintf(". The later points up to %d cannot be read because of damage at the provider, so their writes are lost", f.Unreadable.End)
+		text += fmt.Sprintf(". The later points up to %d cannot be read at the provider, so their writes are lost", f.Unreadable.End)
 	}
 	return text
 }

@@ -56,7 +56,7 @@ func unsentBase(ctx context.Context, g *group.Group, fallback string) (*rpc.Poin
 	if fallback != "" {
 		return cluster.FindExactPoint(ctx, g.Cluster.Calls, id, fallback, "")
 	}
-	return cluster.NewestPoint(ctx, g.Cluster.Calls, id)
+	return cluster.NewestReadablePoint(ctx, g.Cluster.Calls, id)
 }
 
 // saveUnsent writes an overlay for each volume that differs from the result of unsentBase. That point stays pinned if there is one.

@@ -247,11 +247,11 @@ func (x revertRun) snapshotPresent(ctx context.Context) (name string, kept repli
 }
 
 func (x revertRun) dryRun(ctx context.Context, q reverter.Request) (api.Revert, error) {
-	page, err := cluster.PointsBefore(ctx, x.g.Cluster.Calls, x.g.Path.ID(), 0, 1, false)
-	if err != nil || len(page.Points) == 0 {
-		return api.Revert{}, apierr.FromCluster(err)
+	p, err := cluster.NewestReadablePoint(ctx, x.g.Cluster.Calls, x.g.Path.ID())
+	if err != nil {
+		return api.Revert{}, err
 	}
-	newest, release, err := x.pin(ctx, page.Points[0])
+	newest, release, err := x.pin(ctx, p)
 	if err != nil {
 		return api.Revert{}, err
 	}

@@ -79,18 +79,20 @@ func Time(st api.Status, point string) (time.Time, error) {
 	return pointtime.Parse(point, st.Now.Local())
 }
 
-// SnapshotOrLatest finds a point by its name or end. api.LatestPoint selects the newest point, unless a snapshot has that name. A
+// SnapshotOrLatest finds a point by its name or end. api.LatestPoint selects the newest readable point, unless a snapshot has that name. A
 // command that renames or deletes the point must not use it, because running it twice would affect two points.
 func SnapshotOrLatest(ctx context.Context, d *client.Client, group, point string) (api.Snapshot, error) {
 	p, notFound := d.Snapshot(ctx, group, point)
 	if !errors.Is(notFound, api.ErrNotFound) || point != api.LatestPoint {
 		return p, notFound
 	}
-	newest, _, err := d.SnapshotsBefore(ctx, group, 0, 1)
-	if len(newest) == 0 {
+	newest, found, err := api.NewestReadable(func(before uint64, limit int) ([]api.Snapshot, bool, error) {
+		return d.SnapshotsBefore(ctx, group, before, limit)
+	})
+	if !found {
 		return p, cmp.Or(err, notFound)
 	}
-	return newest[0], nil
+	return newest, nil
 }
 
 // resolve tries POINT as a name or an end, and then as a time.

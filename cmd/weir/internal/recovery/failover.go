@@ -195,7 +195,7 @@ func showUnreadable(p *output.Printer, f api.Failover) {
 		p.Line("  WARNING: %s: %s", f.Name, api.SuspectText)
 	}
 	if f.Unreadable > 0 {
-		p.Line("  %s has %s, which damage at the provider has made unreadable", f.Name, english.Plural(int(f.Unreadable), "later point", ""))
+		p.Line("  %s has %s, which no provider node could store", f.Name, english.Plural(int(f.Unreadable), "later point", ""))
 	}
 	for _, d := range f.Disks {
 		if len(d.Lost) > 0 {
