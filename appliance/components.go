@@ -126,6 +126,7 @@ func newSystem(p *daemon.Process, l restartState) *System {
 		AnnounceMove: s.planMover.Announce, Groups: groups, Gateway: s.gateway, Protections: s.protections, VMs: s.vms, Seeds: s.seeds})
 	s.gateway.Watch(s.restores.Unfinished, s.failbacks.Permitted, s.vms.Adopting)
 	s.machines.Failback = s.failbacks.OfMachine
+	s.clusterNode.Revocations = clustersettings.RestoredRevocations(p.Config.Data)
 	s.clusterNode.PlanMover = struct {
 		*plans.Service
 		*failbacks.Manager

@@ -75,16 +75,18 @@ func (v *visit) machine() (machineDetail, error) {
 		Disks: v.disksOf(own), Retirable: v.status.Role != api.RoleGateway && v.viewer.MayAdminister()}, nil
 }
 
-// chosenPoint returns the recovery point that the request names, or else the newest one.
+// chosenPoint returns the recovery point that the request names, or else the newest readable one.
 func (v *visit) chosenPoint(ctx context.Context, m machineDetail) (api.Snapshot, error) {
 	if label := v.query("point"); label != "" {
 		return v.site.opt.Source.Snapshot(ctx, m.GroupID, label)
 	}
-	list, _, err := v.site.opt.Source.SnapshotsBefore(ctx, m.GroupID, 0, 1)
-	if err != nil || len(list) == 0 {
+	newest, found, err := api.NewestReadable(func(before uint64, limit int) ([]api.Snapshot, bool, error) {
+		return v.site.opt.Source.SnapshotsBefore(ctx, m.GroupID, before, limit)
+	})
+	if !found {
 		return api.Snapshot{}, cmp.Or(err, fmt.Errorf("%w: %s has no recovery point yet", api.ErrNotFound, m.Name))
 	}
-	return list[0], nil
+	return newest, nil
 }
 
 func openMachine(ctx context.Context, v *visit) error {

@@ -268,6 +268,7 @@ func (gw *Gateway) checkImages(ctx context.Context, from ident.GroupID, images [
 	if len(images) == 0 || len(seen.GetVolumes()) == 0 {
 		return nil
 	}
+	seen = describe.AtReadablePoint(seen)
 	head, err := replicate.RetainedPointOf(&rpc.PointInfo{Point: seen.GetHead(), Volumes: seen.GetVolumes()})
 	if err != nil {
 		return err

@@ -52,6 +52,7 @@ func TestRecoveryAtAProvider(t *testing.T) {
 		"swap has no disk":      {func(s *site) { s.disks = s.disks[:1] }, api.RecoveryStandbyMissing, api.RuleStandbyMissing, "nothing", "1/2"},
 		"swap is exempt":        {func(s *site) { s.disks, s.shop.Contact.Policy.Exempt = s.disks[:1], [][]byte{testID(4)} }, api.RecoveryReady, "", "nothing", "ready"},
 		"a disk in conflict":    {func(s *site) { s.disks[0].State = "conflict" }, api.RecoveryStandbyFailed, api.RuleConflict, "nothing", "1/2"},
+		"full node":             {func(s *site) { s.shop.Number, s.shop.Stalled = 9, &rpc.Stuck{Number: 7, Known: 8, Full: true} }, api.RecoveryUnprotected, api.FaultNodeFull, unknown, "ready"},
 		"unreadable points":     {func(s *site) { s.shop.Number, s.shop.Stuck = 9, &rpc.Stuck{Number: 7, Known: 9} }, api.RecoveryUnprotected, api.FaultNodeLacks, unknown, "ready"},
 		"at its quota":          {func(s *site) { s.shop.QuotaBytes, s.shop.HeldBytes = 1, 1 }, api.RecoveryUnprotected, api.RuleQuota, "nothing", "ready"},
 		"first sync":            {func(s *site) { s.shop.Volumes[0].Partial = true }, api.RecoveryFirstSync, api.RuleUnprotected, "nothing", "ready"},

@@ -109,9 +109,12 @@ func newJudgement(f Facts) *judgement {
 		out.Recovery.StandbyRequired = false
 	}
 	j := &judgement{Facts: f, record: m, name: g.FullName(), out: Verdict{MachineStatus: out}}
-	if describe.Unreadable(f.Cluster) > 0 {
-		j.out.Recovery.Time, j.out.Recovery.Loss = describe.Time(f.Cluster.GetStuck().GetTime()), api.Loss{}
-	} else if j.lacksProtector() {
+	obstacle := f.Cluster.Obstacle()
+	if obstacle != nil {
+		j.out.Recovery.Time = describe.Time(obstacle.GetTime())
+	}
+	lagIsUnknown := obstacle != nil && describe.StalledLag(f.Cluster, f.Now) == 0
+	if lagIsUnknown || j.lacksProtector() {
 		j.out.Recovery.Loss = api.Loss{}
 	}
 	return j

@@ -3,13 +3,13 @@ package machines
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/apierr"
 	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/daemon"
 	"github.com/weirstor/weir/appliance/internal/describe"
@@ -96,14 +96,11 @@ func (s *Service) find(ctx context.Context, in api.MachineRequest) (string, *rpc
 		p, err := cluster.FindExactPoint(ctx, s.cluster.Calls, id, in.Point, in.Digest)
 		return name, p, err
 	}
-	page, err := cluster.PointsBefore(ctx, s.cluster.Calls, id, 0, 1, false)
-	if err != nil {
-		return "", nil, apierr.FromCluster(err)
-	}
-	if len(page.Points) == 0 {
+	p, err := cluster.NewestReadablePoint(ctx, s.cluster.Calls, id)
+	if errors.Is(err, api.ErrNotFound) {
 		return "", nil, fmt.Errorf("%w: group %s has no recovery point yet", api.ErrNotFound, name)
 	}
-	return name, page.Points[0], nil
+	return name, p, err
 }
 
 // At returns the machine of a recovery point, without the name of its group. The definition is valid, and uses exactly the point's

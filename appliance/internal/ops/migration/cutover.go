@@ -282,8 +282,8 @@ func (c *cutover) commit(ctx context.Context, disks []migrate.Disk) (string, err
 	if point.End != end {
 		return "", fmt.Errorf("%w: the cluster is at %d beyond the point of the cutover, %d", api.ErrConflict, point.End, end)
 	}
-	if len(disks) == 0 {
-		return fmt.Sprint(end), nil
+	if len(disks) == 0 { // a full node may commit a point that it cannot read
+		return fmt.Sprint(end), c.awaitIngest(ctx, point)
 	}
 	for _, v := range c.g.Path.Volumes() {
 		have, err := c.g.AwaitDisks(ctx, point, v.ID(), c.report)

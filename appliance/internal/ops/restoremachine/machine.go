@@ -229,8 +229,13 @@ func (m machine) undoName(ctx context.Context) string {
 
 // newest returns the machine's newest recovery point.
 func (m machine) newest(ctx context.Context) (*rpc.PointInfo, error) {
-	page, err := cluster.RecoveryPointsBefore(ctx, m.cluster.Calls, m.id, 0, 1)
-	return append(page.Points, m.info)[0], err
+	p, err := cluster.NewestPointWhere(ctx, m.cluster.Calls, m.id, func(p *rpc.PointInfo) bool {
+		return cluster.IsReadable(p) && !rpc.AllPartial(p.GetVolumes())
+	})
+	if errors.Is(err, api.ErrNotFound) {
+		return m.info, nil
+	}
+	return p, err
 }
 
 // newestPoint returns the machine at its newest recovery point.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/apierr"
+	"github.com/weirstor/weir/appliance/internal/cluster"
 	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/pointdev"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
@@ -38,6 +39,9 @@ type request struct {
 func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRestore, report func(api.Progress)) (_ api.MachineRestored, err error) {
 	q := &request{MachineRestore: in, allowRounds: func() {}}
 	if q.machine, err = s.findVM(ctx, name, in); err != nil {
+		return q.result, err
+	}
+	if err := cluster.CheckReadable(q.machine.info); err != nil {
 		return q.result, err
 	}
 	if q.machine.group == nil {
@@ -160,7 +164,7 @@ func (q *request) checkRepetition(earlier record) error {
 	return nil
 }
 
-// estimate returns the bytes that would be written if the VM were equal to its newest point.
+// estimate returns the bytes that would be written if the VM were equal to its newest readable point.
 func (q *request) estimate(ctx context.Context) (total int64, _ error) {
 	m := q.machine
 	newest, err := m.newest(ctx)
@@ -217,7 +221,7 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 		q.allowRounds()
 		q.known.Fetched.Close()
 	}()
-	if err := s.prepare(ctx, q, report); err != nil {
+	if err := s.prepareUnlessRefused(ctx, q, report); err != nil {
 		return q.offerStart(ctx, err)
 	}
 	written, err := s.write(ctx, q.machine, q.record, q.known, report)

@@ -22,6 +22,8 @@ func (s *Service) PrepareRescue(ctx context.Context, name string, in api.Machine
 	switch {
 	case err != nil:
 		return out, err
+	case !cluster.IsReadable(m.info):
+		return out, cluster.CheckReadable(m.info)
 	case m.status.Kind == api.SourceVM:
 		return out, api.Advise(fmt.Errorf("%w: machine %s is a VM, whose images its gateway writes", api.ErrInvalid, m.group.Name), "leave out --disk")
 	case in.As != "" || in.Directory != "" || in.Stop:
@@ -61,7 +63,7 @@ func (s *Service) expectRescued(ctx context.Context, m machine) error {
 // keepNewest makes the last round the undo snapshot. No agent runs in a rescue system, so there can be no later one.
 func (s *Service) keepNewest(ctx context.Context, m machine, out *api.MachineRestored) error {
 	if last := m.status.Last; last != nil && !out.DryRun {
-		if _, err := m.group.AwaitCommit(ctx, ident.Seq(last.End), func(api.Progress) {}); err != nil {
+		if err := m.awaitSaved(ctx, ident.Seq(last.End)); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
-	"github.com/weirstor/weir/appliance/internal/describe"
 	"github.com/weirstor/weir/appliance/internal/group"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
@@ -17,22 +16,6 @@ const noUndoAdvice = "restore beside it with --as NAME, or give up its present s
 
 func overwritesDisk(d api.RestoredDisk) bool {
 	return d.Action == api.RestoreOverwrite && d.Name != vm.NVRAMDisk
-}
-
-// checkSavable returns an error if the undo snapshot is known to fail.
-func (s *Service) checkSavable(m machine) error {
-	if m.group == nil {
-		return nil
-	}
-	if _, hasProtector := s.vms.Source(m.name); !hasProtector || m.status.Ended() {
-		return api.Advise(fmt.Errorf("%w: machine %s is no longer protected, so its present state cannot be saved", api.ErrConflict, m.name),
-			"protect it again, or "+noUndoAdvice)
-	}
-	if quota := describe.Group(m.seen, s.proc.Clock.Now()).Quota; quota != nil && quota.Full {
-		return api.Advise(fmt.Errorf("%w: machine %s has reached its quota, so its present state cannot be saved", api.ErrConflict, m.name),
-			"raise the quota, or "+noUndoAdvice)
-	}
-	return m.group.CheckReplicating()
 }
 
 // saveState takes the undo snapshot, and makes it the baseline. It does not read the missing and damaged images, none of which the restore overwrites.
