@@ -200,15 +200,17 @@ func (m *Machine) change(ctx context.Context, edit func(*Settings) error) error 
 
 // switchSettings applies settings with the same roles to a running appliance, and restarts the roles whose files differ.
 func (m *Machine) switchSettings(ctx context.Context, from, to *Settings) error {
-	if err := errors.Join(m.writeRoleConfigs(to), m.writeNetwork(to), m.reloadNetwork(ctx, from, to)); err != nil {
-		return err
-	}
 	changed := slices.DeleteFunc(to.startOrder(), func(role string) bool {
 		before, _ := from.roleFile(role) // writeRoleConfigs has reported any error
 		after, _ := to.roleFile(role)
 		return bytes.Equal(before, after)
 	})
-	return m.awaitRoles(ctx, "restart", changed...)
+	// systemd keeps restarting a role that has failed. It would start with the new file, and then be interrupted again.
+	if err := m.stopRoles(ctx, changed...); err != nil {
+		return err
+	}
+	err := errors.Join(m.writeRoleConfigs(to), m.writeNetwork(to), m.reloadNetwork(ctx, from, to))
+	return errors.Join(err, m.awaitRoles(ctx, "restart", changed...))
 }
 
 // reloadNetwork puts the written network files into effect.
