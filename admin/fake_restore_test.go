@@ -7,9 +7,9 @@ import (
 )
 
 func (f *fake) RestoreVM(ctx context.Context, machine string, in api.MachineRestore, _ func(api.Progress)) (api.MachineRestored, error) {
-	return f.PrepareRescue(ctx, machine, in)
+	return f.PrepareRescue(ctx, machine, in, nil)
 }
 
-func (f *fake) PrepareRescue(_ context.Context, machine string, in api.MachineRestore) (api.MachineRestored, error) {
+func (f *fake) PrepareRescue(_ context.Context, machine string, in api.MachineRestore, _ func(api.Progress)) (api.MachineRestored, error) {
 	return api.MachineRestored{Machine: machine, DryRun: in.DryRun, Disks: []api.RestoredDisk{}}, nil
 }

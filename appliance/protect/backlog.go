@@ -10,6 +10,8 @@ type DiskReader interface {
 
 // LocalTarget is a Target in the same process.
 type LocalTarget interface {
+	Target
+
 	// Backlog returns the Backlog of an open round. The gateway uses disks until the next call.
 	Backlog(machine, round string, disks DiskReader) (Backlog, error)
 }

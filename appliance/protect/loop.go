@@ -273,13 +273,10 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 	if err == nil {
 		var last api.ProtectorReport
 		r.progress(&last)
-		seal := api.RoundSeal{Application: result.Application, Compare: last.Compare, Machine: result.Definition, Skipped: result.Skipped}
+		seal := api.RoundSeal{Application: result.Application, Compare: last.Compare, Skipped: result.Skipped}
+		seal.Machine = forGateway(result.Definition, orders.Protocol)
 		if r.hasChecks {
 			seal.Checked, seal.ShutOff, seal.Doubt = r.checked(), result.ShutOff, result.Doubt
-		}
-		if seal.Machine != nil && orders.Protocol < api.RoundProtocol { // such a gateway refuses the field
-			seal.Machine = new(*seal.Machine)
-			seal.Machine.Warnings = nil
 		}
 		if !result.Moment.IsZero() {
 			seal.Age = max(time.Since(result.Moment).Seconds(), 0)
@@ -294,6 +291,19 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		return err
 	}
 	return l.Source.Sealed(ctx, r.ID)
+}
+
+// forGateway returns def without the fields that a gateway with an earlier revision of the protocol would refuse.
+func forGateway(def *api.MachineDefinition, protocol int) *api.MachineDefinition {
+	if def == nil || protocol >= api.RoundProtocolUnbootable {
+		return def
+	}
+	def = new(*def)
+	def.Unbootable = false
+	if protocol < api.RoundProtocol {
+		def.Warnings = nil
+	}
+	return def
 }
 
 func (l *loop) setRound(r *Round, cancel context.CancelCauseFunc) {

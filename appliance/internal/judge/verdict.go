@@ -170,6 +170,8 @@ func (j *judgement) adviseReturn() {
 		j.setNext(firstCommand(out.Recovery.Action), "a gateway that can reach its disks")
 		if out.Kind == api.SourceVM || describe.Served(j.Cluster) {
 			j.setNext(j.recoveryCommand("failback"), out.Live.Where())
+		} else if out.Kind == api.SourceServer && out.Protector != "" {
+			j.setNext("weir restore "+shell.Word(api.UnqualifiedName(j.Group.Name))+" --at latest --disk NAME=DEVICE", "a rescue system on the server, once its copy is shut down")
 		} else if out.Kind == "" {
 			j.setNext(out.Next, out.Live.Where())
 		}

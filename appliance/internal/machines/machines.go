@@ -127,8 +127,20 @@ func (s *Service) At(ctx context.Context, p *rpc.PointInfo) (api.Machine, error)
 		}
 		volumes = append(volumes, volume{v.GetName(), d})
 	}
+	kind := cluster.GroupByID(s.knownStatus(ctx), m.GroupID).GetMachine().GetKind()
+	s.checkWhole(ctx, &m, p, kind, stored)
 	fill(ctx, &m, stored, volumes)
+	m.Definition = forCopy(kind, m.Definition)
 	return m, ctx.Err()
+}
+
+// knownStatus returns the cluster's status, which may be outdated, or nil if the cluster has never answered.
+func (s *Service) knownStatus(ctx context.Context) *rpc.StatusReply {
+	st, _, _ := s.cluster.Latest()
+	if st == nil {
+		st, _ = s.cluster.Refresh(ctx)
+	}
+	return cmp.Or(st, s.lastKnown.Load())
 }
 
 // present returns the machine of a gateway's group as it is now.
@@ -143,6 +155,8 @@ func present(ctx context.Context, g *group.Group) api.Machine {
 		volumes = append(volumes, volume{v.Name(), v})
 	}
 	fill(ctx, &m, stored, volumes)
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	m.Definition = forCopy(seen.GetMachine().GetKind(), m.Definition)
 	return m
 }
 

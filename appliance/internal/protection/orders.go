@@ -122,7 +122,7 @@ func (m *machine) orders() (api.ProtectorOrders, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.stored.Load()
-	out := api.ProtectorOrders{Every: r.Every, Quiesce: m.quiesce, Stop: m.ended(r), Pause: m.pauseName(), Protocol: api.RoundProtocol}
+	out := api.ProtectorOrders{Every: r.Every, Quiesce: m.quiesce, Stop: m.ended(r), Pause: m.pauseName(), Protocol: api.RoundProtocolUnbootable}
 	if n := len(m.requests); n > 0 {
 		out.Request = m.requests[n-1].id
 	}

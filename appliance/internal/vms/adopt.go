@@ -278,6 +278,9 @@ func (s *Service) checkVM(ctx context.Context, g *rpc.GroupStatus, a *adoption) 
 		return false, api.Advise(fmt.Errorf("%w: machine %s has moved to the standby site, and VM %s does not use its disks there", api.ErrConflict, m.GetName(), a.VM.Name),
 			"%s", api.Step("to see where the machine runs", "weir machine show "+shell.Word(m.GetName())))
 	}
+	if isServerAway(m) { // the protector translates the names of the disks
+		return d.State != vm.Off, nil
+	}
 	for _, disk := range d.Disks {
 		if volume := liveVolume(m.GetLive(), disk.Source); volume != "" && volume != api.MachineVolume(g.GetName(), disk.Disk) {
 			return false, fmt.Errorf("%w: VM %s has volume %s as its disk %s; give each disk the name that it had at the source", api.ErrConflict, a.VM.Name, volume, disk.Disk)

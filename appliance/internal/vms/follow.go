@@ -25,7 +25,6 @@ import (
 const (
 	followInterval = 2 * time.Second
 	hostTimeout    = 10 * time.Second // for listing the VMs of a daemon
-	agentSilence   = 30 * time.Second // after which a failed-over server counts as shut down
 )
 
 // problem says why a VM that belongs to a machine of the cluster is not protected.
@@ -181,7 +180,7 @@ func (p *pass) visit(ctx context.Context, g *rpc.GroupStatus) sighting {
 	case p.adoptions[p.localName(g)] != nil:
 		return p.visitAdopted(g)
 	case m.GetKind() == api.SourceServer:
-		return p.visitServer(g)
+		return p.visitServer(ctx, g)
 	}
 	here := p.find(m.GetIdentity(), noteOf(m.SightingBy(p.self)).Libvirt)
 	if other := p.machineOf(vm.Config{UUID: m.GetIdentity()}); other != "" && (other != p.localName(g) || p.entryOf(g) == nil) {
@@ -240,12 +239,15 @@ func (p *pass) visitHeld(ctx context.Context, g *rpc.GroupStatus) sighting {
 			p.refreshHome(ctx, machine, r.Config, here.Presence)
 		}
 	}
-	if here.State == vm.InTransit && n.Libvirt != "" && m.SightingBy(p.self).GetState() == rpc.SightingLeft {
+	if here.State == vm.InTransit && n.Libvirt != "" && m.SightingBy(p.self).GetState() == rpc.SightingLeft && m.GetLive() == nil {
 		return p.unchanged(g) // a host that was emptied is often shut down next
 	}
 	open := p.held(g)
 	stalled := open != nil && open.Path.Stalled() // its rounds need content that a VM that has left cannot supply
 	state, clones := holderSighting(m, p.self, here.State, p.hasUnsent(machine) && !stalled)
+	if p.serverCopyHasLeft(ctx, g, here.State) {
+		state = rpc.SightingLeft
+	}
 	n.Clones = clones
 	if state != rpc.SightingLeft { // they would make the record large
 		n.Settings.Group.Expiries = nil
@@ -263,32 +265,10 @@ func (p *pass) visitRestored(ctx context.Context, g *rpc.GroupStatus) sighting {
 	if was == nil || p.protections.EndedBeforeRestore(open.Home) {
 		return sighting{}
 	}
-	start := startOf(api.VMProtect{Every: was.Every, CompareEvery: was.CompareEvery, Reuse: true})
-	start.Kind = m.GetKind()
-	_, err := p.protections.StartProtection(ctx, machine, start)
-	if err == nil {
-		err = p.protections.InheritSuspect(ctx, machine)
-	}
-	if err == nil && was.Standby != nil {
-		err = p.protections.InheritStandby(machine, *was.Standby)
-	}
-	if err != nil {
+	if err := p.expectRounds(ctx, machine, m, was); err != nil {
 		p.report(p.find(m.GetIdentity(), ""), "its restored group accepts no rounds: "+err.Error())
 	}
 	return p.unchanged(g)
-}
-
-// visitServer reports a failed-over server for as long as its agent calls.
-func (p *pass) visitServer(g *rpc.GroupStatus) sighting {
-	if g.GetMachine().GetLive() == nil && g.GetGatewayName() == p.self {
-		return p.unchanged(g)
-	}
-	status, _ := p.protections.Protection(p.localName(g))
-	calling := status.Leftovers && p.proc.Clock.Now().Sub(status.Reported) < agentSilence
-	if calling && describe.AwayAfterFailover(g.GetMachine()) && p.entryOf(g) != nil {
-		return sighting{state: rpc.SightingRunning}
-	}
-	return sighting{}
 }
 
 // visitAway handles a machine that was failed over or cut over.

@@ -120,7 +120,7 @@ func (s *Service) refreshHome(ctx context.Context, machine string, c vm.Config, 
 		home.Power = api.PowerOff
 	}
 	for _, disk := range d.Disks {
-		home.Disks = append(home.Disks, &rpc.MachineDisk{Volume: api.MachineVolume(machine, disk.Disk), Kind: disk.Format, Path: disk.Source})
+		home.Disks = append(home.Disks, &rpc.MachineDisk{Volume: api.MachineVolume(machine, c.Names.InPoints(disk.Disk)), Kind: disk.Format, Path: disk.Source})
 	}
 	s.homes.Store(machine, cachedHome{home, here, time.Now()})
 }

@@ -142,6 +142,10 @@ func (s *Service) startProtector(ctx context.Context, machine string, in api.VMP
 	if old != nil && old.Identity != r.Identity || continues && before.Kind != api.SourceVM {
 		return api.Protection{}, api.Advise(fmt.Errorf("%w: the name %s belongs to another protected machine", api.ErrConflict, machine), "choose another name with --as")
 	}
+	r.Names, err = s.serverDiskNames(ctx, machine, config)
+	if err != nil {
+		return api.Protection{}, err
+	}
 	r.Owner = newOwner()
 	if old != nil {
 		r.Owner = old.Owner

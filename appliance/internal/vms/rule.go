@@ -60,6 +60,8 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 	switch {
 	case c.machine == "" && drillName.MatchString(d.Name):
 		return coverage{reason: "it belongs to a drill", exempt: true}
+	case c.machine == "" && s.mayBeServerCopy(d):
+		return coverage{reason: "it is the copy of a physical server, and is about to be adopted", exempt: true}
 	case c.machine == "" && d.Planned && slices.Contains(service.Configured(), service.SecondGateway): // the other gateway protects it
 		return coverage{reason: "a recovery plan has defined it for a machine of the other site", exempt: true, planned: true}
 	case c.machine == "":

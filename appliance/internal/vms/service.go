@@ -20,7 +20,7 @@ import (
 
 // Protections is the part of the gateway that receives rounds.
 type Protections interface {
-	protect.Target
+	protect.LocalTarget
 	CheckSettings(in api.ProtectionStart) error
 	CompareSoon(machine string) error
 	InheritTracking(machine string, since map[string]string, states map[string]leaf.State) error
@@ -39,6 +39,7 @@ type Protections interface {
 // Gateway creates and deletes the groups of machines that change their gateway.
 type Gateway interface {
 	AdoptGroup(name string, from ident.GroupID, holder ident.UUID, settings group.Portable, similar group.Similar) error
+	DecideGroup(ctx context.Context, name string, a api.GroupAct) (api.GroupDecision, error)
 	DropGroup(ctx context.Context, name string, keep bool) error
 }
 
@@ -77,6 +78,7 @@ type protector struct {
 	source *vm.Source
 	cancel context.CancelFunc
 	done   chan struct{}
+	final  *finalRound // guarded by the mutex of the service
 }
 
 // New returns a service that refuses requests until Start.
@@ -153,7 +155,7 @@ func (s *Service) runSaving(machine string, r record, save *saving) {
 		defer watcher.Wait()
 		defer cancel()
 		defer s.scratch.begin(p)()
-		err := protect.Run(ctx, protect.Options{Machine: machine, Source: s.sourceFor(ctx, p.source, machine, r, save), Target: s.protections, Logger: s.proc.Log})
+		err := protect.Run(ctx, protect.Options{Machine: machine, Source: s.sourceFor(ctx, p.source, machine, r, save), Target: r.Names.Apply(s.protections), Logger: s.proc.Log})
 		if !errors.Is(err, protect.ErrEnded) || s.outlivesProtector(machine) {
 			return
 		}

@@ -56,6 +56,7 @@ type copyPlan struct {
 	bus         api.DiskBus // empty if none is known to work
 	preparation prepare.State
 	warnings    []string // the most serious first, because the report of a drill shortens them
+	unbootable  bool     // for the reason in the first warning
 }
 
 const prepareAdvice = "To let the copy boot and keep its addresses, run this on the server:\n  weir protect server --prepare"
@@ -66,9 +67,11 @@ func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Dis
 	switch {
 	case !slices.Contains(copyOrder(disks), boot):
 		p.warnings = []string{"The boot disk is not among the protected disks, so the copy cannot boot."}
+		p.unbootable = true
 		return p
 	case runtime.GOARCH != "amd64":
 		p.warnings = []string{"Weir defines virtual machines only for x86-64. To boot the copy, you must define its machine yourself."}
+		p.unbootable = true
 		return p
 	}
 	images, err := cache.read(ctx, h)
@@ -84,6 +87,7 @@ func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Dis
 		others = append(others, fmt.Sprintf("The copy boots only if the initramfs has the drivers virtio_pci and virtio_blk, but %v.", err))
 	case p.bus == "":
 		curable = append(curable, "The initramfs has no driver for virtio or SATA disks, so the copy cannot find its root file system.")
+		p.unbootable = true
 	case p.preparation.Installed && slices.ContainsFunc(images, func(l host.Listing) bool { return !prepare.Suffices(h, l) }):
 		curable = append(curable, "The initramfs lacks the drivers or the rules with which the copy keeps the names of its disks.")
 	}
@@ -144,6 +148,7 @@ func copyOrder(disks []host.Disk) []string {
 func (inv inventory) definition(h host.Host, in installation, disks []host.Disk, plan copyPlan) api.MachineDefinition {
 	def := h.Hardware()
 	def.Warnings = machinedef.LimitWarnings(plan.warnings)
+	def.Unbootable = plan.unbootable
 	for _, device := range copyOrder(disks) {
 		i := slices.IndexFunc(disks, func(d host.Disk) bool { return d.Device == device })
 		disk := api.MachineDisk{Volume: api.MachineVolume(in.Machine, in.Disks[i].Name), Bus: cmp.Or(plan.bus, in.Bus), BlockSize: disks[i].BlockSize,
@@ -156,5 +161,5 @@ func (inv inventory) definition(h host.Host, in installation, disks []host.Disk,
 		}
 		def.Disks = append(def.Disks, disk)
 	}
-	return def
+	return machinedef.WithoutSecureBoot(def)
 }

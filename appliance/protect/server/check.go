@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/machinedef"
 	"github.com/weirstor/weir/appliance/protect/server/host"
 	"github.com/weirstor/weir/appliance/protect/server/tracker"
 )
@@ -107,6 +108,9 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 		return r, nil, err
 	}
 	disks, err := inv.find(r.selection)
+	if err == nil {
+		err = inv.checkWhole(h, disks)
+	}
 	if err != nil {
 		return r, nil, err
 	}
@@ -117,5 +121,8 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 	}
 	plan := inv.planCopy(ctx, h, disks, new(listings))
 	r.Bus, r.Prepared, r.Warnings = cmp.Or(plan.bus, api.BusVirtio), plan.preparation.Installed, append(r.Warnings, plan.warnings...)
+	if r.Firmware == api.FirmwareUEFISecure {
+		r.Warnings = append(r.Warnings, machinedef.SecureBootWarning)
+	}
 	return r, disks, nil
 }

@@ -117,10 +117,10 @@ func TestDisksThatChange(t *testing.T) {
 		return chosen
 	}
 	named := choose(selection{}, "/dev/sda", "sdc")
-	expect(choose(named), "sda=sda sdc=sdc [The file system /srv/my data lies on the disks nvme0n1, sda, and not all of them are protected.")
+	s.put("/", "proc/self/mountinfo", "")
+	expect(choose(named), "sda=sda sdc=sdc [] <nil>")
 
 	all := choose(selection{})
-	s.put("/", "proc/self/mountinfo", "")
 	s.detach("sda")
 	expect(all, "[] disk sda (naa.1) is missing")
 	expect(choose(all), "nvme0n1=nvme0n1 [] <nil>")
@@ -129,6 +129,66 @@ func TestDisksThatChange(t *testing.T) {
 	s.must(os.Remove(s.Path("/dev/sda")))
 	s.disk("other/sda", "8:96", "device/wwid", "naa.3")
 	s.disk("other/sdx", "8:112", "device/wwid", "naa.1")
-	expect(all, "nvme0n1=nvme0n1 sda=sdx [Disk sda is new")
+	expect(s.inventory().follow(s.Host, named), "sda=sdx sdc=sdc [Disk sda is new")
+	expect(s.inventory().follow(s.Host, all), "nvme0n1=nvme0n1 sda=sdx sda-2=sda [] <nil>")
 	expect(choose(all), "nvme0n1=nvme0n1 sda-2=sda sda=sdx [] <nil>")
+}
+
+func TestNewDisksAreStored(t *testing.T) {
+	s := newFakeServer(t)
+	chosen, err := s.inventory().choose(s.Host, nil, selection{})
+	s.must(err)
+	agent := source{installation: installation{selection: chosen}, host: s.Host}
+	s.must(agent.save(s.Host))
+	s.disk("pci/sdd", "8:48")
+	s.disk("pci/usb2/sde", "8:64")
+	s.disk("pci/sdf", "8:80", "queue/zoned", "host-managed")
+	s.must(agent.followDisks())
+	s.must(agent.followDisks())
+	stored, err := load(s.Host)
+	s.must(err)
+	if !stored.equal(agent.selection) || len(stored.Disks) != 3 || stored.Disks[2].Name != "sdd" {
+		t.Errorf("stored %+v, and running with %+v; want only sdd to be added", stored.Disks, agent.Disks)
+	}
+}
+
+func TestPartOfAFileSystemIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		level, own, other string
+		whole             bool
+	}{
+		{"", "", "", false},
+		{"raid0", "in_sync", "in_sync", false},
+		{"raid1", "in_sync", "in_sync", true},
+		{"raid1", "faulty", "in_sync", false},
+		{"raid1", "spare", "in_sync", false},
+		{"raid5", "in_sync", "spare", true},
+	} {
+		s := newFakeServer(t)
+		s.put("/sys/block/dm-0/md", "level", c.level, "dev-sda2/state", c.own, "dev-nvme0n1/state", c.other)
+		r, _, refusal := s.inventory().report(t.Context(), s.Host, []string{"sda"}, selection{})
+		agent := source{installation: installation{selection: r.selection}, host: s.Host}
+		_, _, failure := agent.inspect()
+		if (refusal == nil) != c.whole || (failure == nil) != c.whole {
+			t.Fatalf("%+v: the check returns %v, and a round %v", c, refusal, failure)
+		}
+		if !c.whole {
+			advised := strings.Split(strings.TrimSpace(api.ProblemOf(failure).Action), " --disk ")[1:]
+			_, _, err := s.inventory().report(t.Context(), s.Host, advised, r.selection)
+			s.must(err)
+		}
+	}
+}
+
+func TestDefinitionSaysWhatTheCopyCannotDo(t *testing.T) {
+	s := newFakeServer(t)
+	s.put("/sys/firmware/efi/efivars", "x", "")
+	s.must(os.WriteFile(s.Path("/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"), []byte{6, 0, 0, 0, 1}, 0o600))
+	inv := s.inventory()
+	r, disks, err := inv.report(t.Context(), s.Host, []string{"sdc"}, selection{})
+	s.must(err)
+	def := inv.definition(s.Host, installation{selection: r.selection}, disks, inv.planCopy(t.Context(), s.Host, disks, new(listings)))
+	if !def.Unbootable || def.Firmware != api.FirmwareUEFI || !slices.Contains(def.Warnings, machinedef.SecureBootWarning) {
+		t.Errorf("without the boot disk, and with Secure Boot: %+v", def)
+	}
 }

@@ -92,11 +92,7 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 		case d.Refusal != "":
 			return selection{}, refusal(d)
 		default:
-			for n, name := 2, d.Device; ref.Name == ""; n, name = n+1, fmt.Sprint(d.Device, "-", n) {
-				if !slices.ContainsFunc(slices.Concat(before.Disks, s.Disks), func(r diskRef) bool { return r.Name == name }) {
-					ref.Name = name
-				}
-			}
+			ref.Name = cmp.Or(ref.Name, unusedName(d.Device, slices.Concat(before.Disks, s.Disks)))
 			s.Disks = append(s.Disks, ref)
 		}
 	}
@@ -105,6 +101,32 @@ func (inv inventory) choose(h host.Host, paths []string, before selection) (sele
 			"name its disks with --disk, or "+alternative)
 	}
 	return inv.locate(h, s), nil
+}
+
+// unusedName returns the name for a disk that is protected for the first time.
+func unusedName(device string, others []diskRef) string {
+	name := device
+	for n := 2; slices.ContainsFunc(others, func(r diskRef) bool { return r.Name == name }); n++ {
+		name = fmt.Sprint(device, "-", n)
+	}
+	return name
+}
+
+// follow is like locate, and also adds the new ordinary disks, unless the operator has named the disks. While a disk is missing, it
+// adds none, because a new one may be its replacement.
+func (inv inventory) follow(h host.Host, s selection) selection {
+	s = inv.locate(h, s)
+	if _, err := inv.find(s); err != nil || s.Named {
+		return s
+	}
+	for _, d := range inv.disks {
+		if ref, known := refOf(slices.Concat(s.Disks, s.LeftOut), d); !known && d.Caution == "" && d.Refusal == "" {
+			ref.Name = unusedName(d.Device, s.Disks)
+			s.Disks = append(s.Disks, ref)
+			s = inv.locate(h, s)
+		}
+	}
+	return s
 }
 
 // find returns the selected disks, in the order of the selection.
@@ -144,16 +166,36 @@ func (inv inventory) writableMounts(disks []host.Disk) (paths []string) {
 	return paths
 }
 
-// gaps describes data that the operator probably expects in the recovery points, but that they lack.
+// checkWhole returns an error if the disks have only a part of a mounted file system. Their copy would not be a recovery point.
+func (inv inventory) checkWhole(h host.Host, disks []host.Disk) error {
+	var devices []string
+	for _, d := range disks {
+		devices = append(devices, d.Device)
+	}
+	for _, m := range inv.mounts {
+		n := covered(m, disks)
+		if n == 0 || n == len(m.Disks) || !slices.ContainsFunc(m.Devices, func(device string) bool { return !h.HeldBy(device, devices) }) {
+			continue
+		}
+		lacking := slices.DeleteFunc(slices.Clone(m.Disks), func(device string) bool { return slices.Contains(devices, device) })
+		return api.Advise(fmt.Errorf("%w: the file system %s also lies on %s, which is not protected, so its copy would be unusable",
+			api.ErrConflict, m.Path, strings.Join(lacking, ", ")), "%s", api.Step("to protect all its disks, run on the server",
+			"weir protect server NAME --disk /dev/"+strings.Join(slices.Concat(devices, lacking), " --disk /dev/")))
+	}
+	return nil
+}
+
+// gaps describes what the recovery points lack, although checkWhole accepts them.
 func (inv inventory) gaps(s selection, disks []host.Disk) (warnings []string) {
 	for _, d := range inv.disks {
 		if _, known := refOf(slices.Concat(s.Disks, s.LeftOut), d); !known && d.Caution == "" {
-			warnings = append(warnings, fmt.Sprintf("Disk %s is new, and is not protected. To add it, on the server run: weir protect server NAME", d.Device))
+			warnings = append(warnings, fmt.Sprintf("Disk %s is new, and is not protected, because %s. On the server, repeat weir protect server "+
+				"with --disk for each disk that you want.", d.Device, cmp.Or(d.Refusal, "the disks were named")))
 		}
 	}
 	for _, m := range inv.mounts {
 		if n := covered(m, disks); n > 0 && n < len(m.Disks) {
-			warnings = append(warnings, fmt.Sprintf("The file system %s lies on the disks %s, and not all of them are protected. Its copy may be unusable.",
+			warnings = append(warnings, fmt.Sprintf("The file system %s is in a RAID array of the disks %s. The copy lacks those that are not protected.",
 				m.Path, strings.Join(m.Disks, ", ")))
 		}
 	}

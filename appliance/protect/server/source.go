@@ -51,18 +51,21 @@ func (s *source) inspect() (inventory, []host.Disk, error) {
 		return inv, nil, err
 	}
 	disks, err := inv.find(s.selection)
+	if err == nil {
+		err = inv.checkWhole(s.host, disks)
+	}
 	return inv, disks, err
 }
 
-// followDisks finds the disks that have no ID or were replaced, and stores how to recognize them after the next reboot.
+// followDisks finds the disks that are new, have no ID or were replaced, and stores how to recognize them after the next reboot.
 func (s *source) followDisks() error {
 	inv, err := inspect(s.host)
 	if err != nil {
 		return err
 	}
-	s.selection = inv.locate(s.host, s.selection)
+	s.selection = inv.follow(s.host, s.selection)
 	stored, err := load(s.host) // weir protect server may have changed the settings since the agent started
-	if located := inv.locate(s.host, stored.selection); err == nil && !located.equal(stored.selection) {
+	if located := inv.follow(s.host, stored.selection); err == nil && !located.equal(stored.selection) {
 		stored.selection = located
 		err = stored.save(s.host)
 	}

@@ -3,6 +3,8 @@ package vm
 import (
 	"path/filepath"
 	"strconv"
+
+	"github.com/weirstor/weir/appliance/protect"
 )
 
 // Config says how to reach a VM and how to copy it.
@@ -17,6 +19,8 @@ type Config struct {
 	GuestAgent string `json:"guest_agent,omitempty"` // path of the agent's socket, with QMP
 
 	Exclude []string `json:"exclude,omitempty"` // names of the disks that are not copied, such as vdb
+
+	Names protect.DiskNames `json:"names,omitempty"` // set for the copy of a physical server; the caller applies them
 
 	Freeze       bool   `json:"freeze,omitempty"`        // freeze the guest's file systems at the start of each round
 	Scratch      string `json:"scratch"`                 // directory for the scratch files and QEMU's NBD socket

@@ -127,7 +127,7 @@ func (c Components) addMachines(r *failback.Record, st *rpc.StatusReply, order [
 			notes = append(notes, api.Steps("group "+describe.GroupName(g)+" is left out, because no gateway serves it",
 				describe.Relocation(g).Action()))
 		case record.GetKind() == api.SourceServer:
-			notes = append(notes, "machine "+name+" is left out, because it is a physical server; it returns through weir restore in a rescue system, as guide/failback.md describes")
+			notes = append(notes, "machine "+name+" is left out, because it is a physical server; it returns through weir restore in a rescue system, as reference/failback.md describes")
 		case record.GetKind() != api.SourceVM:
 			notes = append(notes, "machine "+name+" is left out, because it is not known as a protected VM")
 		case live.GetClone() != "" && live.GetNode() != r.Node:

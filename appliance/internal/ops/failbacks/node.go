@@ -51,7 +51,7 @@ func (n nodeTasks) grantFailedOver(ctx context.Context) {
 		st, _, _ := n.Cluster.Latest()
 		for _, gateway := range describe.StandbyGateways(st, n.Proc.CertName) {
 			for _, g := range st.GetGroups() {
-				if m := g.GetMachine(); m.GetKind() != api.SourceVM || m.GetLive().GetNode() != n.Proc.CertName || !describe.HasLeft(g) {
+				if !awaitsAdoption(g, n.Proc.CertName) {
 					continue
 				}
 				if key := (grant{describe.UUID(g.GetGroup()), gateway}); granted[key] != g.GetTerm() && n.grant(ctx, key.group, gateway, true) == nil {

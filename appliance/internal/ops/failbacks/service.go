@@ -125,6 +125,7 @@ func (s *Manager) Start() {
 	})
 	if s.atNode() {
 		s.c.Proc.Closers.Run("grants of failed-over VMs", nodeTasks{s.c}.grantFailedOver)
+		s.c.Proc.Closers.Run("returns of servers", nodeTasks{s.c}.assistServers)
 	} else {
 		s.c.Proc.Closers.Every("dry runs of failbacks", readinessPoll, s.readiness.poll)
 	}

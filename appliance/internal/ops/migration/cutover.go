@@ -80,7 +80,7 @@ func (c *cutover) Drain(ctx context.Context, disks []migrate.Disk) error {
 		took, written := time.Since(began), max(c.written(), before)-before // the sum falls if a volume is deleted
 		c.g.Proc.Log.Info("the backlog was sent", "took", took, "written", written)
 		if rounds.done(took, written) {
-			return cmp.Or(c.covers(ctx, disks), c.g.CheckHandover(whole)) // before the applications are stopped
+			return cmp.Or(c.covers(ctx, disks), c.checkNewestWhole(ctx), c.g.CheckHandover(whole)) // before the applications are stopped
 		}
 		c.throttle(true)
 	}
@@ -334,6 +334,9 @@ func (c *cutover) Verify(ctx context.Context, _ []migrate.Disk, point string) er
 		if want := ledger.States[ident.VolumeID{UUID: u}].Bytes(); string(want[:]) != string(v.GetStateHash()) {
 			return fmt.Errorf("%w: volume %s at point %s: the provider has state %x, the gateway %x", api.ErrDiffers, v.GetName(), point, v.GetStateHash(), want)
 		}
+	}
+	if err := c.checkWhole(ctx, p); err != nil {
+		return err
 	}
 	if c.to == nil {
 		return c.g.CheckDisksWhole(ctx)

@@ -45,6 +45,9 @@ func (p *planRecord) currentProblems(st *rpc.StatusReply, groups groupSet, now t
 		case isAway(g, p.Node) && (verdict.Kind == api.SourceVM || describe.Served(g)) && describe.FailoverTerm(g) != 0:
 			f.AddProblem(fmt.Sprintf("%s has been failed over to %s", m.Group, verdict.Live.Where()),
 				fmt.Sprintf("To bring it home, run: weir failback --plan %s", shell.Word(p.Plan.Name)))
+		case isAway(g, p.Node) && verdict.Kind == api.SourceServer && describe.HasProtector(g):
+			f.AddProblem(fmt.Sprintf("%s has been failed over to %s", m.Group, verdict.Live.Where()),
+				fmt.Sprintf("To see how it returns, run: weir machine show %s", shell.Word(verdict.Name)))
 		case isAway(g, p.Node):
 			f.AddProblem(fmt.Sprintf("%s has been cut over or failed over, and no gateway protects its machine", m.Group), "")
 		case other != nil:

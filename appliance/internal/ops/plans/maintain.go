@@ -71,6 +71,8 @@ type nicCache map[string]cachedNICs
 type cachedNICs struct {
 	head int64 // the time of the point
 	nics []api.MachineNIC
+
+	unusable bool // checkUsable has an objection
 }
 
 // basis returns a digest of those inputs of a readiness check that are cheap to watch: the machines to start, and their networks.
@@ -87,11 +89,11 @@ func (s *Service) basis(ctx context.Context, p *planRecord, groups groupSet, cac
 		// Attached volumes get new points all the time, and no round changes their definition.
 		if c, known := cache[id]; !known || c.head != g.GetHeadTime() && g.GetMachine().GetKind() != "" {
 			if machine, err := s.newestMachine(ctx, g); err == nil { // the check reports an error
-				cache[id] = cachedNICs{g.GetHeadTime(), machine.Definition.NICs}
+				cache[id] = cachedNICs{g.GetHeadTime(), machine.Definition.NICs, len(machine.Incomplete) > 0 || machine.Definition.Unbootable}
 			}
 		}
 		definitions[m.Group] = api.MachineDefinition{NICs: cache[id].nics}
-		fmt.Fprintln(digest, id, m.Start, slices.ContainsFunc(g.GetVolumes(), (*rpc.VolumeState).GetPartial))
+		fmt.Fprintln(digest, id, m.Start, cache[id].unusable, slices.ContainsFunc(g.GetVolumes(), (*rpc.VolumeState).GetPartial))
 	}
 	fmt.Fprintln(digest, len(p.Plan.Machines), s.hypervisors.CheckNetworks(ctx, toStart, definitions))
 	if slices.ContainsFunc(toStart.Machines, isServed) {

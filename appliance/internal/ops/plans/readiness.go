@@ -97,6 +97,7 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 		if home := g.GetMachine().GetHome(); g.GetMachine().GetKind() == api.SourceVM && len(home.GetDisks()) > 0 && home.GetLibvirt() == "" {
 			f.warn("%s cannot fail back to its host, because it is not a VM of libvirt.", m.Group)
 		}
+		f.checkUsable(m, machines[i])
 		definitions[m.Group] = machines[i].Definition
 		f.checkVolumes(m.Group, g, disks, s.node())
 		s.checkAccess(&f, m.Group, g)

@@ -64,6 +64,9 @@ func (s *Service) findProtected(name string) (m machine, err error) {
 	m.group, err = s.groups.Find(name)
 	if err == nil {
 		m.status, err = s.protections.Protection(m.group.Name)
+		if seen, _, _ := m.group.Cluster.LatestOf(m.group.Path.ID()); isAbsentServer(seen) && errors.Is(err, api.ErrNotFound) {
+			err = nil // its group has been fetched for its return
+		}
 	}
 	if errors.Is(err, api.ErrNotFound) {
 		return m, api.Advise(fmt.Errorf("%w: this gateway does not protect a machine %q", api.ErrNotFound, name),
@@ -103,7 +106,11 @@ func (m machine) pointOf(ctx context.Context, info *rpc.PointInfo) (vmrestore.Po
 	if err != nil {
 		return vmrestore.Point{}, err
 	}
-	return vmrestore.NewPoint(m.cluster.Conn, info, m.name, definition)
+	p, err := vmrestore.NewPoint(m.cluster.Conn, info, m.name, definition)
+	for i, d := range p.Disks {
+		p.Disks[i].Name = m.source.Names.InSource(d.Name)
+	}
+	return p, err
 }
 
 func (m *machine) refresh(ctx context.Context) error {

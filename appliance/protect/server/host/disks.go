@@ -125,3 +125,27 @@ func (h Host) DisksBelow(device string) []string {
 	slices.Sort(disks)
 	return slices.Compact(disks)
 }
+
+// HeldBy reports whether the given disks have all the data of a block device. One current member of a RAID 1 is enough.
+func (h Host) HeldBy(device string, disks []string) bool {
+	dir := "/sys/class/block/" + device
+	if h.has(dir, "partition") {
+		return h.HeldBy(filepath.Base(filepath.Dir(h.resolve(dir))), disks)
+	}
+	slaves := h.glob(dir, "slaves/*")
+	if len(slaves) == 0 {
+		return slices.Contains(disks, device)
+	}
+	var held, lacking int
+	for _, slave := range slaves {
+		name := filepath.Base(slave)
+		switch state := h.text(dir, "md", "dev-"+name, "state"); {
+		case state != "" && !strings.Contains(state, "in_sync") && !strings.Contains(state, "journal"): // spare or faulty
+		case h.HeldBy(name, disks):
+			held++
+		default:
+			lacking++
+		}
+	}
+	return held > 0 && (lacking == 0 || h.text(dir, "md/level") == "raid1")
+}

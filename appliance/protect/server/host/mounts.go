@@ -15,6 +15,7 @@ type Mount struct {
 	Writable bool
 	Disks    []string // the devices at the bottom of its stack
 	Start    int64    // its byte offset on its disk; -1 unless it lies directly on a disk or a partition
+	Devices  []string // on which it lies directly
 }
 
 var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
@@ -52,8 +53,10 @@ func (h Host) Mounts() ([]Mount, error) {
 			continue
 		}
 		m := Mount{Path: e.path, Type: e.kind, Writable: strings.HasPrefix(e.options, "rw"), Disks: h.DisksBelow(device), Start: -1}
+		m.Devices = []string{device}
 		for _, own := range h.glob("/sys/fs/btrfs/*/devices", device) {
 			for _, member := range h.glob(filepath.Dir(own), "*") {
+				m.Devices = append(m.Devices, filepath.Base(member))
 				m.Disks = append(m.Disks, h.DisksBelow(filepath.Base(member))...)
 			}
 		}

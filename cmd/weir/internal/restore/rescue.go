@@ -31,6 +31,9 @@ func (r *command) rescue(c *cobra.Command, d *client.Client, in calls.RestoreMac
 	if err == nil {
 		err = identifyDevices(ctx, d, point.GroupID, label, disks, &plan)
 	}
+	if err == nil {
+		err = checkWhole(ctx, d, point.GroupID, label, &plan)
+	}
 	if err == nil && len(plan.Lost) > 0 && !r.request.Salvage {
 		err = api.Advise(fmt.Errorf("%w: the point has no good copy of %s; nothing was changed", api.ErrDiffers, plan.Lost.Text()),
 			"choose another point, or accept zeroes in these places with --salvage")
@@ -41,12 +44,15 @@ func (r *command) rescue(c *cobra.Command, d *client.Client, in calls.RestoreMac
 	if err != nil || r.request.DryRun {
 		return plan, err
 	}
-	out, err := client.Follow(ctx, d, calls.RestoreMachine, in, nil)
-	if err != nil {
-		return out, err
+	if err := r.checkStillLatest(ctx, d, point, plan); err != nil {
+		return plan, err
 	}
 	bar := output.NewBar(c.ErrOrStderr(), r.remote.JSON)
 	defer bar.Close()
+	out, err := client.Follow(ctx, d, calls.RestoreMachine, in, bar.Report)
+	if err != nil {
+		return out, err
+	}
 	out.Disks = plan.Disks
 	out.Written, out.Lost, err = export.Overwrite(ctx, d, point.GroupID, label, disks, r.request.Salvage, bar.Report)
 	if err != nil {
@@ -56,11 +62,27 @@ func (r *command) rescue(c *cobra.Command, d *client.Client, in calls.RestoreMac
 	return out, nil
 }
 
+// checkStillLatest refuses the return of a server if the last round of its copy has arrived after --at latest was resolved.
+func (r *command) checkStillLatest(ctx context.Context, d *client.Client, point api.Snapshot, plan api.MachineRestored) error {
+	if plan.AdoptedFrom == "" || r.at != api.LatestPoint {
+		return nil
+	}
+	latest, err := findPoint(ctx, d, plan.Machine, r.at)
+	if err == nil && latest.Point.Digest != point.Point.Digest {
+		return api.Advise(fmt.Errorf("%w: a newer point of machine %s has just arrived; nothing was changed", api.ErrConflict, plan.Machine),
+			"repeat the command")
+	}
+	return err
+}
+
 // openDisks opens the devices of the flag --disk, and limits the plan to them. It returns the open ones even with an error.
 func (r *command) openDisks(ctx context.Context, d *client.Client, in api.MachineRestore, plan *api.MachineRestored) (disks []*export.Disk, _ error) {
 	hardware, err := client.Do(ctx, d, calls.GetMachine, api.MachineRequest{Group: plan.Machine, Point: in.Point, Digest: in.Digest})
 	if err != nil {
 		return nil, err
+	}
+	for _, title := range hardware.Incomplete {
+		plan.Notes = append(plan.Notes, "the point has only a part of "+title+", which will be unusable; an earlier point may be complete")
 	}
 	var names []string
 	for i, disk := range plan.Disks {

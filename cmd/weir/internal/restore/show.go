@@ -53,7 +53,9 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 	case v.Running:
 		p.Line("VM %s is running, so the restore needs --stop.", v.Domain)
 	}
-	if v.AdoptedFrom != "" {
+	if v.AdoptedFrom != "" && v.Domain == "" {
+		p.Line("The server returns from the standby site, and this gateway will protect it again.")
+	} else if v.AdoptedFrom != "" {
 		p.Line("This gateway will take the machine over from gateway %s, and protect it as VM %s.", v.AdoptedFrom, v.Domain)
 	}
 	if r.request.Start {
@@ -75,6 +77,9 @@ func (r *command) showPlan(p *output.Printer, v api.MachineRestored) {
 func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 	if v.Domain == "" {
 		p.Line("The disks are restored: %s written. You can now boot the server from them.", output.Size(v.Written))
+		if v.AdoptedFrom != "" {
+			p.Line("Once it works, remove its copy at the standby site, and give it standby disks again.")
+		}
 	} else {
 		start := shell.Join("virsh", "--connect", v.Libvirt, "start", v.Domain)
 		if v.Libvirt == virt.SystemURI {
