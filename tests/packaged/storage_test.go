@@ -31,12 +31,11 @@ type storage struct {
 
 // storageKind has a VM of its name.
 type storageKind struct {
-	name        string
-	create      func(*host) storage // with the content of /mnt/seed
-	readableOff bool                // rounds can read it while the VM is off
+	name   string
+	create func(*host) storage // with the content of /mnt/seed
 }
 
-var storageKinds = []storageKind{{"file", onFile, true}, {"block", onBlockDevice, true}, {"luks", onLUKS, false}, {"private", onFileServer, false}, {"rbd", onCeph, false}}
+var storageKinds = []storageKind{{"file", onFile}, {"block", onBlockDevice}, {"luks", onLUKS}, {"private", onFileServer}, {"rbd", onCeph}}
 
 func onFile(h *host) storage {
 	const image = images + "file.qcow2"
@@ -226,11 +225,7 @@ func (v storedVM) restore(h *host) {
 	h.expectPoint(v.name, "good", v.marks+good)
 	h.writeMark(v.name, v.marks+shutOff)
 	h.run("virsh destroy " + v.name)
-	if v.readableOff {
-		h.expectPoint(v.name, "off", v.marks+shutOff)
-	} else {
-		h.fails("weir snapshot create "+v.name+"-vda@off", "vda")
-	}
+	h.expectPoint(v.name, "off", v.marks+shutOff)
 
 	h.run("virsh start " + v.name)
 	h.writeMark(v.name, v.marks+mistake)

@@ -130,7 +130,8 @@ func (s *Source) Open(ctx context.Context, requested bool) (out protect.Opening,
 	}
 	out.Period = api.ParkedPeriod{Since: p.Since, Until: now}
 	if requested || p.readDue(inv.exclusive(), now) {
-		out.Close, err = s.serve(ctx)
+		s.endServers, err = s.serve(ctx)
+		out.Close = s.endServers
 		return out, err
 	}
 	out.Soon = !p.Copied && !inv.exclusive()
@@ -160,11 +161,11 @@ func (s *Source) serve(ctx context.Context) (done func(), _ error) {
 		defer closeServers()
 		awaitActive(watching, s.config)
 	})
-	return func() {
+	return sync.OnceFunc(func() {
 		stop()
 		watcher.Wait()
 		s.tidy = false // a server remains if libvirt was unreachable
-	}, nil
+	}), nil
 }
 
 // awaitActive returns when the VM begins to start, which causes no event, when libvirt fails, or when ctx ends.

@@ -31,8 +31,9 @@ type Source struct {
 	starts   startTracker
 	restored atomic.Pointer[map[string]baseline] // by disk, from NoteWritten
 
-	offPeriod offPeriod
-	parking   parking // what Sealed stores for the present round
+	offPeriod  offPeriod
+	endServers func()  // of the latest Open, or nil; the call can be repeated
+	parking    parking // what Sealed stores for the present round
 
 	copied      bool      // the first copy is known to be complete
 	ran         bool      // the VM was running in the latest round that has begun
@@ -180,6 +181,9 @@ func (s *Source) Tidy(ctx context.Context) error {
 
 // Copy implements protect.Source.
 func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Result, err error) {
+	if s.endServers != nil { // before the seal, so that the VM can start as soon as a request returns
+		defer s.endServers()
+	}
 	s.warnings = nil
 	s.copied = s.copied || slices.ContainsFunc(r.Disks, func(d *protect.Disk) bool { return d.Since != "" })
 	defer func() { s.parts = parts{} }() // the firmware takes megabytes

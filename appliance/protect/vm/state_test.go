@@ -5,6 +5,7 @@ import (
 	"os"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
@@ -19,6 +20,7 @@ func TestStoredFormat(t *testing.T) {
 	for fixture, want := range map[string]state{
 		"testdata/state.json":       want, // of release 0.3.0
 		"testdata/state-0.4.0.json": {Host: "h", Seen: seenOff, WriteMarks: []string{"m"}},
+		"testdata/state-0.6.0.json": {Parked: parking{Mark: "m", Since: time.Unix(1, 0).UTC(), Copied: true, Wanted: true}},
 	} {
 		vmtest.CheckSpecified(t, fixture, "../../../docs/formats/vm.md")
 		dir := t.TempDir()
