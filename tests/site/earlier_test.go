@@ -26,6 +26,7 @@ func failOverAgain(t *testing.T, l *lab) {
 	v.arrive(nil, true)
 	s.expectProtection()
 
+	_, _ = v.home.TryVirsh("destroy", v.machine) // the status would name the outdated copy first
 	v.bootBeforeNode()
 	v.killQEMU()
 	s.await("the status reports the crashed VM", func() error {

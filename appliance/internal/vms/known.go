@@ -114,6 +114,9 @@ func (s *Service) refreshHome(ctx context.Context, machine string, c vm.Config, 
 		return // the rounds report it
 	}
 	home := &rpc.MachineHome{Gateway: s.proc.CertName, Libvirt: c.Libvirt, Domain: here.Name, Autostart: d.Autostart}
+	if api.UnqualifiedName(machine) != machine { // GATEWAY/GROUP must not stand for its namesake while both are away
+		home.Group = machine
+	}
 	if d.State.Active() {
 		home.Power = api.PowerRunning
 	} else if d.State == vm.Off { // one that migrates keeps its recorded state
