@@ -84,9 +84,14 @@ func TestGuideMinimumRetention(t *testing.T) {
 	run(t, s.ctx, weirBinary, "snapshot", "export", "web@"+good, image, "--data", node.Data)
 	run(t, s.ctx, "qemu-io", "-f", "raw", "-c", "read -P 3 0 1M", image)
 
-	r.Replace("4711", good)
-	r.Run("snapshot delete")
+	r.Aside("p1$ weir snapshot delete --yes web@"+good, 0, "…")
 	if slices.ContainsFunc(s.points(), func(p api.Snapshot) bool { return fmt.Sprint(p.Point.End) == good }) {
 		t.Error("root on the node has not deleted the point")
+	}
+	before := len(s.points())
+	r.Replace("gw1/web", "main")
+	r.Run("snapshot thin")
+	if after := len(s.points()); after >= before {
+		t.Errorf("%d of %d points are left after the thinning", after, before)
 	}
 }
