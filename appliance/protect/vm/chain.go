@@ -133,20 +133,17 @@ func (d *disk) statFile(path string) (stamp, writeMark string, err error) {
 		return stamp, fmt.Sprint(path, " ", st.Mtim.Nano()), nil
 	}
 	d.Changed, d.OnDevice = time.Now(), true
-	// A device has no modification time. Its counters are described in Linux's Documentation/block/stat.rst.
-	const sectorsRead, sectorsWritten, sectorsDiscarded = 2, 6, 13
-	sysfs := fmt.Sprintf("/sys/dev/block/%d:%d/", unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)))
-	stat, err := os.ReadFile(sysfs + "stat")
+	sysfs := sysfsOf(st)
+	counters, err := readCounters(sysfs)
 	if err != nil {
 		return "", "", err
 	}
-	counters := append(strings.Fields(string(stat)), make([]string, sectorsDiscarded+1)...)
 	if counters[sectorsWritten] != "0" {
 		writeMark = path + " " + counters[sectorsWritten]
 	}
-	// udev changes the times of the device file after each writer, so they count only for a driver that has no counters. The counters
+	// udev changes the times of the device file after each writer, so they count only for a device without counters. The counters
 	// start again with each boot and each activation, which gives the device a new inode and a new sequence number.
-	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && counters[sectorsRead] != "0" {
+	if boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil && countsRequests(path) {
 		sequence, _ := os.ReadFile(sysfs + "diskseq") // not for a partition, or before Linux 5.15
 		size, _ := os.ReadFile(sysfs + "size")
 		stamp = fmt.Sprintf("%s %d %d %s", path, st.Rdev, st.Ino, bytes.Fields(slices.Concat(boot, sequence, size)))

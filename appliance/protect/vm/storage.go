@@ -103,10 +103,13 @@ func (s Storage) Chain(ctx context.Context) (c Chain, unusable error) {
 func WriteStamp(path string) (string, error) {
 	var d disk
 	stamp, mark, err := d.statFile(path)
-	if d.OnDevice {
-		return stamp, err
+	switch {
+	case !d.OnDevice:
+		return mark, err
+	case !countsRequests(path):
+		return "", fmt.Errorf("the kernel does not count the writes to %s", path)
 	}
-	return mark, err
+	return stamp, err
 }
 
 // QEMUImg runs qemu-img and returns its output.
