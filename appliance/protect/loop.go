@@ -85,7 +85,7 @@ type schedule struct {
 	compare  bool          // likewise
 	quiesced bool          // the machine may be stopped
 
-	compareAt time.Time // when a background check is due; zero once a round has begun it
+	compareAt time.Time // when a background check is due to begin or continue
 }
 
 // compareDelay lets a restored machine boot, and its first point reach the provider, before a background check competes with them.
@@ -149,8 +149,8 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 	q, _ := l.Source.(Quiescer)
 	round := func(ctx context.Context) error {
 		s.began, s.tried = time.Now(), orders.Request
-		if orders.Request == "" {
-			s.compareAt = time.Time{}
+		if orders.Request == "" { // a request may cut the check short
+			defer func() { s.compareAt = time.Now().Add(compareDelay) }()
 		}
 		if orders.Quiesce && q != nil {
 			s.quiesced = true // a failed Quiesce may have had an effect
@@ -187,7 +187,7 @@ func (l *loop) next(s *schedule, orders api.ProtectorOrders) (step func(context.
 		return nil, time.Now().Add(idleWait)
 	}
 	due = nextRound(l.Machine, s.began, interval(orders))
-	if s.compare && !s.compareAt.IsZero() && s.compareAt.Before(due) {
+	if s.compare && s.compareAt.Before(due) {
 		due = s.compareAt
 	}
 	return round, cmp.Or(s.retryAt, due)
