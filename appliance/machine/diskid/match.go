@@ -33,7 +33,7 @@ func (r Record) Has(id string) bool {
 }
 
 // Update returns the record of a domain that has the present disks, which come first and in their order. A disk that already has an ID
-// keeps it. moved reports whether a disk that has kept its name, but has unrelated storage, is the same disk.
+// keeps it. moved reports whether a disk that has kept its name or serial number, but has unrelated storage, is the same disk.
 func (r Record) Update(present []Disk, moved func(from, to string) bool) Record {
 	next := Record(slices.Clone(present))
 	for _, same := range []func(was, is Disk) bool{ // the strongest evidence first
@@ -41,7 +41,9 @@ func (r Record) Update(present []Disk, moved func(from, to string) bool) Record 
 		func(was, is Disk) bool { // an external snapshot was taken or merged
 			return slices.Contains(is.Sources, was.Sources[0]) || slices.Contains(was.Sources, is.Sources[0])
 		},
-		func(was, is Disk) bool { return was.Serial != "" && was.Serial == is.Serial },
+		func(was, is Disk) bool { // a serial number belongs to the definition, and stays when another image is put there
+			return was.Serial != "" && was.Serial == is.Serial && moved(was.Sources[0], is.Sources[0])
+		},
 		func(was, is Disk) bool {
 			return was.Name == is.Name && was.Serial == is.Serial && moved(was.Sources[0], is.Sources[0])
 		},

@@ -33,6 +33,7 @@ func TestUpdate(t *testing.T) {
 		"<source file='/new'/><backingStore><source file='/vm/base'/></backingStore>": Derive("/new"),
 		"<target dev='vda'/><source protocol='rbd' name='vms/data'/>":                 b,
 		"<target dev='vda'/><source file='/moved'/><serial>data</serial>":             b,
+		"<target dev='vdb'/><source file='/other'/><serial>data</serial>":             Derive("/other"),
 		"<target dev='vda'/><source pool='default' volume='old'/>":                    c,
 	} {
 		x, _ := virt.ParseXML("<disk>" + content + "</disk>")

@@ -42,10 +42,19 @@ func describeDisks(ctx context.Context, domain *virt.Node, known diskid.Record) 
 	return present
 }
 
-// imageMoved reports whether an image has probably taken the place of another: it has the same file name, or the other is gone.
+// imageMoved reports whether an image has probably taken the place of another. While the other still exists, that is the disk's own
+// image. If this host cannot tell, as for a network disk, the name decides.
 func imageMoved(from, to string) bool {
-	_, err := os.Stat(from)
-	return filepath.Base(from) == filepath.Base(to) || filepath.IsAbs(from) && errors.Is(err, os.ErrNotExist)
+	old, err := os.Stat(from)
+	switch {
+	case !filepath.IsAbs(from):
+	case errors.Is(err, os.ErrNotExist):
+		return true
+	case err == nil && filepath.IsAbs(to):
+		present, _ := os.Stat(to) // SameFile is false after an error
+		return os.SameFile(old, present)
+	}
+	return filepath.Base(from) == filepath.Base(to)
 }
 
 // identities are the IDs of the disks in one definition of a VM.

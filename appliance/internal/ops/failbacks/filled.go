@@ -7,6 +7,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -53,8 +54,9 @@ func (n nodeTasks) useFilledDisks(ctx context.Context, live *rpc.MachinePlace) (
 	})
 }
 
-// replaceExports gives each disk that uses a volume of a clone the place of that volume.
+// replaceExports gives each disk that uses a volume of a clone the place of that volume. The disks keep their IDs.
 func replaceExports(definition *virt.Node, volumes []api.CloneVolume) (changed bool) {
+	record := diskid.Read(definition)
 	for _, disk := range definition.All("devices", "disk") {
 		source := disk.Find("source")
 		i := slices.IndexFunc(volumes, func(v api.CloneVolume) bool {
@@ -67,10 +69,18 @@ func replaceExports(definition *virt.Node, volumes []api.CloneVolume) (changed b
 		if vm.IsDevice(volumes[i].Place) {
 			kind, attribute = "block", "dev"
 		}
+		for _, known := range record {
+			if known.Sources[0] == diskid.Source(disk) {
+				known.Sources[0] = volumes[i].Place
+			}
+		}
 		disk.Remove(source)
 		disk.Set("type", kind)
 		disk.Ensure("source").Set(attribute, volumes[i].Place)
 		changed = true
+	}
+	if record != nil {
+		record.Write(definition)
 	}
 	return changed
 }
