@@ -146,7 +146,7 @@ func (s *Site) restoreFragment() *page {
 				return nil, err
 			}
 			in := api.MachineRestore{Point: v.query("point"), Digest: v.query("digest"), As: v.query("as"), Start: v.query("start") != "",
-				Directory: v.query("directory"), Only: v.query("only")}
+				CompareFirst: v.query("compare_first") != "", Directory: v.query("directory"), Only: v.query("only")}
 			if in.Point == "" { // the confirmation is for the reviewed point, even if a newer one arrives
 				p, err := v.chosenPoint(ctx, m)
 				if err != nil {

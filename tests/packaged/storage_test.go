@@ -229,7 +229,7 @@ func (v storedVM) restore(h *host) {
 
 	h.run("virsh start " + v.name)
 	h.writeMark(v.name, v.marks+mistake)
-	out := h.run("weir restore "+v.name+" --at good --stop --yes", "restored and verified", "To undo")
+	out := h.run("weir restore "+v.name+" --at good --stop --yes", "is restored", "To undo")
 	h.expectMark(v.image, v.marks+good)
 	h.run(regexp.MustCompile(`weir restore .* before-restore-.*`).FindString(out) + " --yes")
 	h.run("virsh start " + v.name)

@@ -152,6 +152,7 @@ func (s trackedSite) awaitComparison(restored api.MachineRestored) {
 		return p.Compared.After(undo.Time)
 	})
 	s.awaitEnd()
+	s.awaitPins(0)
 }
 
 func (s trackedSite) wantSnapshot(name string, want disks) {
@@ -187,14 +188,6 @@ func TestRestoreReadsOnlyChanges(t *testing.T) {
 	s.awaitComparison(s.restoreChanges(api.MachineRestore{Start: true})) // the VM is off
 	s.want("web", s.good)
 	s.wantNewest("good")
-
-	// The restore misses this write, and the comparison must report it.
-	s.writeUntracked(unsampled)
-	s.restore(api.MachineRestore{Start: true}, "")
-	s.await("the missed block is reported", func(p api.Protection) bool { return len(p.Suspect) > 0 && len(p.Warnings) > 0 })
-	s.weir("snapshot", "create", "web-hda@repaired")
-	s.restore(api.MachineRestore{}, "")
-	s.want("web", s.good)
 }
 
 //weir:full-only

@@ -41,6 +41,9 @@ func (m *machine) planCheck(r *round, d api.RoundDisk) api.RoundCheck {
 	}
 	v := r.volumes[d.Name]
 	out := api.RoundCheck{Range: api.Range{Len: d.Size}, Lost: lostChunks(v)}
+	if m.checkUndamaged(d.Name) != nil { // the result is known, and the tracked changes must still be copied
+		return api.RoundCheck{Lost: out.Lost}
+	}
 	requested := slices.ContainsFunc(r.serves, func(q *request) bool { return slices.Contains(q.check, v) })
 	if have, ok := m.checks.Load().coverageOf(v.ID().UUID, d.Size); ok && !requested {
 		out.Range = have.due(r.began, m.pace())
@@ -102,7 +105,7 @@ func (m *machine) noteCheckedLocked(r *round, reported *api.RoundChecked) error 
 			all = append(all, have)
 		}
 	}
-	if !progress {
+	if !progress && len(all) == len(m.checks.Load().Coverage) {
 		return nil
 	}
 	return m.changeChecksLocked(func(c *checkRecord) { c.Coverage = all })
@@ -124,18 +127,19 @@ func (r *round) neglected(reported *api.RoundChecked) (disks []string) {
 }
 
 // noteDifferenceLocked ends a round whose check has found a difference, and has the next round repair the copy. That round also serves
-// the requests. changing must be locked.
+// the requests. After a restore, it is the disk that is wrong. changing must be locked.
 func (m *machine) noteDifferenceLocked(r *round, found api.RoundDifference) error {
 	m.dropRound()
 	i := slices.IndexFunc(found.Chunks, func(c api.Range) bool { return !r.damaged[chunkName{found.Disk, c.Off}] })
 	if i < 0 {
 		return m.change(func(rec *record) { rec.forget(found.Disk, "the copy of disk "+found.Disk+" is damaged") })
 	}
+	if restored, err := m.failComparisonLocked(found.Disk, func(d *unverifiedDisk) { d.Damaged = true }); restored {
+		m.refuseChecks(m.checkUndamaged(found.Disk))
+		return err
+	}
 	suspect := api.SuspectPoints{After: m.checks.Load().compared(m.stored.Load().Disks), Found: m.sys.Now().UTC(), Disk: found.Disk, Off: found.Chunks[i].Off}
 	text := fmt.Sprintf("machine %s: %s. The next round compares and repairs all disks", m.name, suspect.Text())
-	if m.checks.Load().comparingSoon() {
-		text += ". The machine's restore or failback may have missed that change, which is still on its disk; to remove it, use weir restore with --compare-first"
-	}
 	m.sys.Event("error", "machine.differs", text)
 	err := m.changeChecksLocked(func(c *checkRecord) {
 		// Without coverage, everything is checked again, even if a crash prevents the change of the record below.
@@ -150,6 +154,13 @@ func (m *machine) noteDifferenceLocked(r *round, found api.RoundDifference) erro
 	return errors.Join(err, m.change(func(rec *record) { rec.forget("", "disk "+found.Disk+" had a change that was not tracked") }))
 }
 
+// refuseChecks fails the requests that wait for a comparison.
+func (m *machine) refuseChecks(reason error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.answerLocked(slices.DeleteFunc(slices.Clone(m.requests), func(q *request) bool { return len(q.check) == 0 }), reason)
+}
+
 // Suspect implements group.Protector.
 func (m *machine) Suspect() []api.SuspectPoints { return m.checks.Load().Suspect }
 
@@ -157,6 +168,11 @@ func (m *machine) Suspect() []api.SuspectPoints { return m.checks.Load().Suspect
 func (m *machine) describeChecks(out *api.Protection, now time.Time) {
 	c := m.checks.Load()
 	out.CompareEvery, out.Compared, out.Suspect = c.period().Seconds(), c.compared(m.stored.Load().Disks), c.Suspect
+	for _, d := range c.Unverified {
+		if !d.comparing() && !out.Ended() {
+			out.Warnings = append(out.Warnings, d.problem(m.name))
+		}
+	}
 	if s := c.newestSuspect(); !out.Ended() && !c.Verified && now.Sub(s.Found) < differenceAlert {
 		out.Warnings = append(out.Warnings, s.Text()+". Later points are repaired. Check what else writes to the disk; then, to end this warning, run: "+
 			"weir verify --group "+shell.Word(m.name))
@@ -166,6 +182,9 @@ func (m *machine) describeChecks(out *api.Protection, now time.Time) {
 // compare returns once a round that began after the call has found the volumes equal to the machine's disks, or has repaired them.
 func (m *machine) compare(ctx context.Context, volumes []*intercept.Volume, report func(api.Progress)) error {
 	for {
+		if err := m.checkUndamaged(""); err != nil {
+			return err
+		}
 		q := &request{kind: checkRound, check: volumes, progress: report}
 		if err := m.await(ctx, q); err != nil {
 			return err
@@ -187,6 +206,7 @@ func (m *machine) Verify(ctx context.Context, volumes []*intercept.Volume, repor
 		return nil
 	}
 	out, before := &api.VerifyMachine{Machine: m.name}, m.checks.Load().newestSuspect()
+	began := m.sys.Now()
 	err := m.compare(ctx, volumes, report)
 	m.changing.Lock()
 	defer m.changing.Unlock()
@@ -195,8 +215,11 @@ func (m *machine) Verify(ctx context.Context, volumes []*intercept.Volume, repor
 	} else if err == nil && m.life.Err() == nil && slices.ContainsFunc(volumes, func(v *intercept.Volume) bool { return m.diskOf(v).Name == found.Disk }) {
 		err = m.changeChecksLocked(func(c *checkRecord) { c.Verified = true })
 	}
+	if err == nil && m.life.Err() == nil {
+		err = m.acceptUnverifiedLocked(began)
+	}
 	if err != nil {
-		out.Error = err.Error()
+		out.Error, out.Damaged = err.Error(), m.checkUndamaged("") != nil
 	}
 	out.Equal = err == nil && out.Suspect == nil
 	return out
@@ -208,7 +231,7 @@ func (m *machine) PrepareCutover(ctx context.Context, report func(api.Progress))
 	m.mu.Lock()
 	m.prepared = err == nil
 	m.mu.Unlock()
-	return m.unlessRoundFailed(ctx, err)
+	return cmp.Or(m.checkUndamaged(""), m.unlessRoundFailed(ctx, err))
 }
 
 // followCheck reports the progress of a requested check. It also handles a machine that writes too much for a round to be sealed: a

@@ -30,6 +30,7 @@ type checkRecord struct {
 	Coverage    []coverage          `json:"coverage,omitempty"`
 	Suspect     []api.SuspectPoints `json:"suspect,omitempty"`
 	Verified    bool                `json:"verified,omitempty"` // a verification has succeeded since the newest of Suspect
+	Unverified  []unverifiedDisk    `json:"unverified,omitempty"`
 }
 
 func (c *checkRecord) period() time.Duration { return cmp.Or(seconds(c.Period), periodDefault) }

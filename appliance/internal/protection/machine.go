@@ -63,7 +63,8 @@ type machine struct {
 
 	pointFirst bool // no round was sealed since compareSoon, and the next one must not wait for a check
 
-	inherited atomic.Pointer[inheritedTracking] // for the next round only
+	damageAllowed atomic.Bool                       // see Service.AllowDamage
+	inherited     atomic.Pointer[inheritedTracking] // for the next round only
 
 	copyWarnings []string // of the latest definition
 
@@ -342,6 +343,7 @@ func (m *machine) restartLocked(was *record, in api.ProtectionStart, now time.Ti
 		c.Period = cmp.Or(in.CompareEvery, c.Period)
 		if was.Ended != "" {
 			c.PausedUntil = time.Time{}
+			c.Unverified = nil
 		}
 	})
 }

@@ -60,18 +60,8 @@ func (m *machine) compareSoon() error {
 	})
 }
 
-// comparingSoon reports whether the comparison of CompareSoon is incomplete.
+// comparingSoon reports whether the comparison of CompareSoon is incomplete, and has found no damage.
 func (c *checkRecord) comparingSoon() bool {
-	return slices.ContainsFunc(c.Coverage, func(have coverage) bool { return have.Urgent })
-}
-
-// reportComparedSoon logs the end of that comparison. fullRead is the reason why its last round has read whole disks, or "".
-func (m *machine) reportComparedSoon(fullRead string) {
-	if fullRead == "" {
-		m.sys.Event("info", "machine.compared", "machine "+m.name+" was compared with its copy after its restore, and they are equal")
-		return
-	}
-	m.sys.Event("warning", "machine.compared", fmt.Sprintf("machine %s lost its change tracking before the comparison after its restore was complete. Its copy "+
-		"is correct, but the restore may have left blocks that another program had written to its images. If that is possible, restore it again with "+
-		"--compare-first", m.name))
+	damaged := slices.ContainsFunc(c.Unverified, func(d unverifiedDisk) bool { return d.Damaged })
+	return !damaged && slices.ContainsFunc(c.Coverage, func(have coverage) bool { return have.Urgent })
 }

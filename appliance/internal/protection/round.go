@@ -194,6 +194,9 @@ func (m *machine) hashes(ctx context.Context, at api.RoundDiskName, off, n int64
 	if off%protect.ChunkBytes != 0 || n > api.RoundHashesMax {
 		return nil, fmt.Errorf("%w: hashes must begin at a multiple of %d, and cover at most %d bytes", api.ErrInvalid, protect.ChunkBytes, api.RoundHashesMax)
 	}
+	if err := m.checkUndamaged(at.Disk); err != nil && !at.Check && !m.damageAllowed.Load() {
+		return nil, err
+	}
 	// What a comparison writes is not in the source's list of changes.
 	err := m.use(at, off, n, func(*round, *intercept.Volume) error {
 		if d, _ := m.stored.Load().disk(at.Disk); d.Since == "" || at.Check {
@@ -374,6 +377,9 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 			return api.SealedRound{}, err
 		}
 	}
+	if err := m.noteFullReadsLocked(r); err != nil {
+		return api.SealedRound{}, err
+	}
 	now := m.sys.Now()
 	took := max(now.Sub(r.began).Seconds(), 0)
 	sealed := api.SealedRound{ID: r.id, Moment: now.Add(-seconds(min(max(in.Age, 0), took))).UTC(), Seconds: took, Written: r.written.Load(),
@@ -388,7 +394,7 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	}
 	sealed.End = uint64(end)
 	if in.Skipped {
-		return sealed, m.noteSkipped(&sealed, committed)
+		return sealed, errors.Join(m.noteSkipped(&sealed, committed), m.settleUnverifiedLocked(r))
 	}
 	var removed []string
 	err = m.change(func(rec *record) {
@@ -401,12 +407,8 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if err != nil {
 		return api.SealedRound{}, err
 	}
-	pending := m.checks.Load().comparingSoon()
-	if err := m.noteCheckedLocked(r, in.Checked); err != nil { // the round is a point all the same
+	if err := errors.Join(m.noteCheckedLocked(r, in.Checked), m.settleUnverifiedLocked(r)); err != nil { // the round is a point all the same
 		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "error", err)
-	}
-	if pending && !m.checks.Load().comparingSoon() {
-		m.reportComparedSoon(sealed.Compare)
 	}
 	for _, disk := range removed {
 		m.sys.Event("warning", "machine.disk_removed", m.removedText(disk))

@@ -105,7 +105,7 @@ func (s *Verifier) verifyGroup(ctx context.Context, g *group.Group, volumes []*i
 	}
 	if p := g.Protector(); p != nil { // first, because this also replaces lost blocks
 		if m := p.Verify(ctx, volumes, report); m != nil {
-			out.Machines, out.Equal = append(out.Machines, *m), out.Equal && m.Suspect == nil // a machine that cannot be read is no difference
+			out.Machines, out.Equal = append(out.Machines, *m), out.Equal && m.Suspect == nil && !m.Damaged // a machine that cannot be read is no difference
 		}
 	}
 	x := &verification{path: g.Path, conn: s.cluster.Conn, calls: s.cluster.Calls, sealedPoint: g.SealAndCommit, holdSealed: g.HoldSealed}

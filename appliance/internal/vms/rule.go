@@ -24,15 +24,15 @@ var drillName = regexp.MustCompile(`^drill-[0-9a-f]{8}-`)
 
 // coverage describes the protection of one VM of libvirt.
 type coverage struct {
-	machine string // its latest machine, if any
-	copied  bool
-	reason  string // why it is not copied
-	exempt  bool   // a request for all VMs must leave it alone
-	lost    bool   // its machine expects rounds, but has no protector
-	retired bool
-	stopped bool // an operator has stopped its protection
-	planned bool // it is exempt only because it has come from the other site, and may have come for good
-	away    bool // its machine has left this host, so the VM is outdated
+	machine  string // its latest machine, if any
+	copied   bool
+	reason   string // why it is not copied
+	exempt   bool   // a request for all VMs must leave it alone
+	lost     bool   // its machine expects rounds, but has no protector
+	retired  bool
+	stopped  bool // an operator has stopped its protection
+	optional bool // it is exempt, but an operator may select it
+	away     bool // its machine has left this host, so the VM is outdated
 }
 
 // coverageOf looks a VM up by its UUID, because a rebuilt VM has the name of an earlier one. The caller holds mu.
@@ -62,8 +62,10 @@ func (s *Service) coverageOf(d vm.Domain, identities map[string]string) coverage
 		return coverage{reason: "it belongs to a drill", exempt: true}
 	case c.machine == "" && s.mayBeServerCopy(d):
 		return coverage{reason: "it is the copy of a physical server, and is about to be adopted", exempt: true}
+	case c.machine == "" && d.Copy:
+		return coverage{reason: "it is a copy that a restore has created", exempt: true, optional: true}
 	case c.machine == "" && d.Planned && slices.Contains(service.Configured(), service.SecondGateway): // the other gateway protects it
-		return coverage{reason: "a recovery plan has defined it for a machine of the other site", exempt: true, planned: true}
+		return coverage{reason: "a recovery plan has defined it for a machine of the other site", exempt: true, optional: true}
 	case c.machine == "":
 		return coverage{reason: "its protection was not requested"}
 	}

@@ -43,7 +43,7 @@ func (s *Service) HostVMs(ctx context.Context, uri string) (api.HostVMs, error) 
 	return out, nil
 }
 
-func (c coverage) selectable() bool { return !c.away && (!c.exempt || c.stopped || c.planned) }
+func (c coverage) selectable() bool { return !c.away && (!c.exempt || c.stopped || c.optional) }
 
 // checkSelection refuses a selection that has a VM which cannot be protected, or that leaves out a VM which the rule for all would protect.
 // The caller holds mu.

@@ -3,6 +3,7 @@ package vm
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -17,13 +18,20 @@ const zfsMagic = 0x2fc12fc1
 var localFileSystems = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC,
 	unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic}
 
-// showsAllChanges reports whether every change of a stopped VM's disk leaves a trace on this host. A block device can change without one,
-// through another host or the rollback of a snapshot.
-func (d disk) showsAllChanges() bool {
-	return !d.OnDevice && d.Socket == "" && !slices.ContainsFunc(d.Files, func(f stampedFile) bool {
+// ShowsAllChanges reports whether every change of the files leaves a trace on this host. Only then does an equal stamp prove that the
+// disk of a stopped VM is unchanged. A block device or network storage can change without one, through another host or a rollback.
+func ShowsAllChanges(paths ...string) bool {
+	for _, path := range paths {
 		var fs unix.Statfs_t
-		return unix.Statfs(f.path, &fs) != nil || !slices.Contains(localFileSystems, uint32(fs.Type))
-	})
+		if !filepath.IsAbs(path) || IsDevice(path) || unix.Statfs(path, &fs) != nil || !slices.Contains(localFileSystems, uint32(fs.Type)) {
+			return false
+		}
+	}
+	return len(paths) > 0
+}
+
+func (d disk) showsAllChanges() bool {
+	return d.Socket == "" && !slices.ContainsFunc(d.Files, func(f stampedFile) bool { return !ShowsAllChanges(f.path) })
 }
 
 // knownImage watches whether a disk keeps the content that it had with its Stamp. The stamp itself does not survive a start, because

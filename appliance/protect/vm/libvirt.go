@@ -25,7 +25,12 @@ type Domain struct {
 	UUID string // for Config.UUID
 
 	Planned bool // the run of a recovery plan has defined it
+	Copy    bool // a restore has created it beside its original
 }
+
+// CopyNamespace is that of the element in a domain's metadata that marks a copy. Its text is the copy's UUID, so that the mark does not
+// apply to a clone of it.
+const CopyNamespace = "https://github.com/weirstor/weir/copy"
 
 // Domains lists the VMs of a libvirt daemon by name, whether they run or not.
 func Domains(ctx context.Context, uri string) (list []Domain, err error) {
@@ -34,7 +39,9 @@ func Domains(ctx context.Context, uri string) (list []Domain, err error) {
 		for _, d := range domains {
 			if !IsDiskServer(d.Name) {
 				_, unmarked := l.DomainGetMetadata(d, int32(libvirt.DomainMetadataElement), libvirt.OptString{hostconfig.MetadataNamespace}, libvirt.DomainAffectCurrent)
-				list = append(list, Domain{Name: d.Name, UUID: hex.EncodeToString(d.UUID[:]), Planned: unmarked == nil})
+				mark, _ := l.DomainGetMetadata(d, int32(libvirt.DomainMetadataElement), libvirt.OptString{CopyNamespace}, libvirt.DomainAffectCurrent)
+				uuid := hex.EncodeToString(d.UUID[:])
+				list = append(list, Domain{Name: d.Name, UUID: uuid, Planned: unmarked == nil, Copy: strings.Contains(mark, uuid)})
 			}
 		}
 		return err

@@ -224,6 +224,7 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 
 // Sealed implements protect.Source. The old bitmaps are removed by the next round, which saves a connection.
 func (s *Source) Sealed(context.Context, string) error {
+	s.dropBaselines()
 	return s.update(func(st *state) { st.Parked = s.parking })
 }
 

@@ -28,8 +28,8 @@ func (s *Source) baselineOf(disk, round string) baseline {
 	if round == "" {
 		return baseline{}
 	}
-	if all := s.restored.Load(); all != nil && (*all)[disk].round == round {
-		return (*all)[disk]
+	if b := s.restoredBaselines()[disk]; b.round == round {
+		return b
 	}
 	return baseline{round: round, stamp: s.state.base(disk, round).Stamp}
 }
@@ -71,7 +71,7 @@ func (s *Source) NoteWritten(ctx context.Context, since map[string]string, disks
 		images = append(images, d)
 	}
 	s.restored.Store(&all)
-	return errors.Join(unknown, s.starts.expect(images))
+	return errors.Join(unknown, s.starts.expect(images), s.storeBaselines(all))
 }
 
 // wholeChunks rounds ranges outwards.

@@ -9,6 +9,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/diskid"
 	"github.com/weirstor/weir/appliance/machine/virt"
 	"github.com/weirstor/weir/appliance/protect/vm"
 )
@@ -39,10 +40,13 @@ func (j *job) takeDetached(ctx context.Context, l *libvirt.Libvirt, d *disk) (fo
 	list := j.domain.root.Find("metadata", detachedList)
 	for _, entry := range list.All(detachedImage) {
 		x, err := virt.ParseXML(entry.Content())
-		if err != nil || entry.Attr("id") != d.id && !(j.byName && nameOf(x) == d.Name) {
+		if err != nil {
 			continue
 		}
 		s := storageOf(l, x)
+		if entry.Attr("id") != d.id && !j.matchesByName(&drive{Disk: diskid.Describe(x), element: x, storage: s}, d) {
+			continue
+		}
 		if j.target.Failback && !slices.Contains(j.target.Saved, s.Source) {
 			continue
 		}
@@ -60,7 +64,12 @@ func (j *job) takeDetached(ctx context.Context, l *libvirt.Libvirt, d *disk) (fo
 
 // attach adds a disk that the domain lacks. A new element has no source yet.
 func (j *job) attach(ctx context.Context, l *libvirt.Libvirt, d *disk) {
-	if d.element, d.action = j.takeDetached(ctx, l, d), api.RestoreAttach; d.element == nil {
+	d.element, d.action = j.takeDetached(ctx, l, d), api.RestoreAttach
+	if d.element == nil {
+		d.element = j.formerImage(ctx, l, d)
+		d.former = d.element != nil
+	}
+	if d.element == nil {
 		d.element, d.action = j.newElement(d), api.RestoreCreate
 	} else {
 		j.Images = append(j.Images, vm.StorageOf(d.element).Source)

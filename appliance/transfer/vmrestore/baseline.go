@@ -18,7 +18,7 @@ import (
 type Baseline struct {
 	Point
 	Halted bool // the round was that of Halt
-	Shared bool // the VM has also run on another host
+	Starts bool // the restore starts the VM, which keeps the change tracking of a device
 }
 
 // volumeOf returns the volume of a disk, or nil.
@@ -48,15 +48,49 @@ func (p Point) changesSince(ctx context.Context, older Point, name string) (*blo
 	return changes, err
 }
 
-// gap returns why b does not prove the content of a disk's image, or "".
-func (b *Baseline) gap(d *disk) string {
+// evidence is what decides whether a restore may skip the blocks of an image in which no change was tracked.
+type evidence struct {
+	covered  bool // the baseline has the disk, with the same image and size
+	local    bool // see vm.ShowsAllChanges
+	readable bool // a round can read and stamp the image while the VM is off
+	halted   bool
+	starts   bool
+}
+
+// gap returns why the image must be compared in full, or "". The tracking must have lasted until the restore. It must also last beyond
+// it, because the later comparison could otherwise not tell damage from the guest's writes.
+func (e evidence) gap() string {
 	switch {
-	case d.action != api.RestoreOverwrite || d.oldName != d.Name || !b.continues(d.Disk) || d.chain.Size != d.Volume.GetSize():
+	case !e.covered:
 		return "it was detached, renamed or resized after the point"
-	case !b.Halted && (stampOf(d.chain) == "" || b.Shared && !d.isFile()):
-		return "another host can write to it without a trace while the VM is off"
+	case !e.local && !e.halted:
+		return "its storage or another host can change it without a trace while the VM is off"
+	case !e.readable:
+		return "its change tracking ends with the restore, so it cannot be compared afterwards"
+	case !e.local && !e.starts:
+		return "without --start, its change tracking ends with the restore, so it cannot be compared afterwards"
 	}
 	return ""
+}
+
+// covers reports whether a round has taken p of the image of d.
+func (p Point) covers(d *disk) bool {
+	return d.action == api.RestoreOverwrite && d.oldName == d.Name && p.continues(d.Disk) && d.chain.Size == d.Volume.GetSize()
+}
+
+// gap returns why b does not prove the content of a disk's image, or "".
+func (b *Baseline) gap(d *disk) string {
+	readable := d.direct && stampOf(d.chain) != ""
+	return evidence{covered: b.covers(d), local: showsAllChanges(d.chain), readable: readable, halted: b.Halted, starts: b.Starts}.gap()
+}
+
+// contradicts reports whether the full comparison of an image has found other content than that of b, which may be nil.
+func (b *Baseline) contradicts(d *disk) bool {
+	if b == nil || !b.covers(d) {
+		return false
+	}
+	source, err := blocksync.NewSource(b.Conn, b.ID, b.volumeOf(d.Name), nil)
+	return err == nil && source.State() != d.difference.Found
 }
 
 // proves reports whether b, which may be nil, limits the comparison of a disk. The UEFI variables are too small to need that.

@@ -3,7 +3,7 @@
 // Sync has these steps:
 //
 //  1. The disks of the point are matched with those of the domain by their IDs (match.go), and get the point's names (names.go). A disk
-//     whose image is missing or damaged gets a new one (examine.go, placement.go).
+//     whose image is missing or damaged gets a new one (examine.go, placement.go), and so does a template that differs (template.go).
 //  2. Each image is compared with the point. Lost blocks, free space and the images of other domains are checked. Up to here, nothing
 //     is changed.
 //  3. The domain is defined with the disks of the point, and with the guard: each source names a file that does not exist. The

@@ -22,7 +22,7 @@ func (j *job) examineDisks(ctx context.Context) error {
 	var planned []api.RestoredDisk
 	for _, d := range slices.Clone(j.disks) {
 		if was := int(d.Volume.GetBlockSize()); d.storage.BlockSize != was {
-			return api.Advise(j.refuse(d.storage, fmt.Errorf("it has sectors of %d bytes, but had sectors of %d", d.storage.BlockSize, was)), copyAdvice)
+			return j.refuseInPlace(d.storage, fmt.Errorf("it has sectors of %d bytes, but had sectors of %d", d.storage.BlockSize, was))
 		}
 		if err := j.examine(ctx, d); err != nil {
 			return err
@@ -47,10 +47,18 @@ func (j *job) examineDisks(ctx context.Context) error {
 		if d.action == api.RestoreCreate && d.oldName != "" && d.Name != vm.NVRAMDisk {
 			j.Replaced = append(j.Replaced, d.oldName)
 		}
-		planned = append(planned, api.RestoredDisk{Name: s.Name, Action: d.action, Image: s.Place(), Format: s.Format, Size: d.newSize, SizeBefore: d.chain.Size})
+		if d.clone != "" {
+			j.note("%s is a backing file of VM %s, so it is not written; if it differs from the point, disk %s gets a new image", s.Place(), d.clone, s.Name)
+		}
+		planned = append(planned, d.describe())
 	}
 	j.Disks = append(planned, j.Disks...)
 	return nil
+}
+
+func (d *disk) describe() api.RestoredDisk {
+	s := d.storage
+	return api.RestoredDisk{Name: s.Name, Action: d.action, Image: s.Place(), Format: s.Format, Size: d.newSize, SizeBefore: d.chain.Size}
 }
 
 func (d *disk) resizable() bool {
@@ -84,7 +92,7 @@ func (j *job) examine(ctx context.Context, d *disk) error {
 	case d.action == api.RestoreCreate:
 		return j.planNewFile(ctx, d)
 	case s.Source == "":
-		return api.Advise(j.refuse(s, errors.New("its definition names no file, device, volume or network disk")), copyAdvice)
+		return j.refuseInPlace(s, errors.New("its definition names no file, device, volume or network disk"))
 	case isMissing(s.Path) || d.element.Attr("type") == "volume" && s.Path == "":
 		return j.planMissing(ctx, d)
 	case j.Missing: // the storage belongs to somebody else

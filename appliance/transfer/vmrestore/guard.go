@@ -33,6 +33,11 @@ func (j *job) guard(ctx context.Context) error {
 		if !j.Missing && (after.running() || j.checkUnwritten(ctx) != nil) {
 			return cmp.Or(define(l, before.text), j.changedError())
 		}
+		if j.Missing && j.target.Autostart {
+			if err := l.DomainSetAutostart(after.handle, 1); err != nil {
+				return err
+			}
+		}
 		// A saved image has its own definition, which lacks the guard.
 		if saved, err := l.DomainHasManagedSaveImage(after.handle, 0); err != nil || saved == 0 {
 			return err

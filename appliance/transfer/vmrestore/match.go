@@ -74,11 +74,11 @@ func (j *job) listDisks() (disks []*disk, _ error) {
 func (j *job) pair(drives []*drive, disks []*disk) []*disk {
 	for _, same := range []func(*drive, *disk) bool{
 		func(v *drive, d *disk) bool { return v.ID == d.id && !j.Missing },
-		func(v *drive, d *disk) bool { return j.byName && v.Serial != "" && v.Serial == d.hardware.Serial },
 		func(v *drive, d *disk) bool {
-			otherSerial := v.Serial != "" && d.hardware.Serial != "" // equal ones are paired already
-			return v.Name == d.Name && (j.byName && !otherSerial || d.Name == vm.NVRAMDisk)
+			return j.byName && v.Serial != "" && v.Serial == d.hardware.Serial && !j.hasOtherImage(v, d)
 		},
+		func(v *drive, d *disk) bool { return v.Name == vm.NVRAMDisk && d.Name == vm.NVRAMDisk },
+		j.matchesByName,
 	} {
 		for _, v := range drives {
 			i := slices.IndexFunc(disks, func(d *disk) bool { return same(v, d) })
@@ -89,6 +89,12 @@ func (j *job) pair(drives []*drive, disks []*disk) []*disk {
 		}
 	}
 	return disks
+}
+
+// matchesByName reports whether a drive has the name of a disk whose ID is unknown, and nothing shows that it is another disk.
+func (j *job) matchesByName(v *drive, d *disk) bool {
+	otherSerial := v.Serial != "" && d.hardware.Serial != "" && v.Serial != d.hardware.Serial
+	return j.byName && v.Name == d.Name && !otherSerial && !j.hasOtherImage(v, d)
 }
 
 // mayOverwrite reports false for a drive whose content a failback has not saved.

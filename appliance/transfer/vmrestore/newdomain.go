@@ -43,6 +43,15 @@ func (j *job) newDomain(l *libvirt.Libvirt) error {
 	root.Ensure("name").SetContent(j.Domain)
 	root.Ensure("uuid").SetContent(j.target.UUID)
 	j.domain.root = root
+	if j.target.CopyOf != "" {
+		mark := root.Ensure("metadata").Ensure("weircopy:copy")
+		mark.Set("xmlns:weircopy", vm.CopyNamespace)
+		mark.SetContent(j.target.UUID)
+		j.note("VM %s is not protected unless you name it in weir protect vm", j.Domain)
+	}
+	if j.target.Autostart {
+		j.note("the VM gets its autostart flag back")
+	}
 	return nil
 }
 

@@ -141,9 +141,9 @@ func (j *job) planVolume(ctx context.Context, d *disk) error {
 func (j *job) planReplacement(ctx context.Context, d *disk, damage string) error {
 	s := d.storage
 	if d.direct {
-		d.damaged = s
+		d.replaced = s
 	}
-	if _, noLink := os.Readlink(s.Path); !d.isPlainFile() || noLink == nil || j.target.Directory != "" {
+	if _, noLink := os.Readlink(s.Path); !d.isPlainFile() || noLink == nil || j.target.Directory != "" || d.clone != "" {
 		j.note("%s is damaged (%s); it is left as it is, and disk %s gets a new image", s.Place(), damage, s.Name)
 		return j.planNewFile(ctx, d)
 	}
@@ -199,6 +199,7 @@ func (j *job) planCreation(d *disk, path string) error {
 		source.Remove(source.Find("dataStore"))
 	}
 	d.action, d.storage, d.chain = api.RestoreCreate, vm.StorageOf(x), vm.Chain{}
+	d.clone, d.former = "", false
 	if d.storage.Path = path; path != "" {
 		d.chain.Own = []string{path}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/replicate/blocksync"
 	"github.com/weirstor/weir/target/ranges"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // Plan describes what Sync would do.
@@ -60,6 +61,7 @@ type job struct {
 	since    Result // Options.Since
 	fetched  Prefetched
 	kept     map[string]vm.Written // from stampKept
+	saved    []Saved               // from saveFormerImages
 	journal  *Journal
 	session  *Session
 	headers  map[string]headers // by source
@@ -82,8 +84,10 @@ type disk struct {
 	newSize  int64  // of the image
 	holes    int64  // bytes that the image is known not to store; only from Inspect
 	direct   bool   // qemu-nbd can read it
+	clone    string // the name of another VM that has the image as a backing file
+	former   bool   // the image is the disk's own, but another one had taken its place
 
-	damaged  vm.Storage // the image that a new one replaces, if qemu-nbd may be able to read it
+	replaced vm.Storage // the image that a new one replaces, if qemu-nbd may be able to read it
 	setAside string     // the path to which that image is renamed, if the new one takes its place
 
 	reader *Image
@@ -109,8 +113,7 @@ func (j *job) inspect(ctx context.Context) error {
 	if err := j.plan(ctx); err != nil {
 		return err
 	}
-	// A read-only disk may be shared, as long as it is equal to the point.
-	err := j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), (*disk).readOnly))
+	err := j.checkWritable(ctx, slices.DeleteFunc(slices.Clone(j.disks), (*disk).mayBeShared))
 	if err == nil {
 		err = j.estimateSpace(ctx)
 	}
@@ -163,6 +166,9 @@ func (j *job) plan(ctx context.Context) error {
 	if !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk }) {
 		return fmt.Errorf("%w: the recovery point has no disk that can be restored to VM %s", api.ErrConflict, j.Domain)
 	}
+	if err := j.findClones(ctx); err != nil {
+		return err
+	}
 	return j.examineDisks(ctx)
 }
 
@@ -196,4 +202,11 @@ func (j *job) refuse(s vm.Storage, why error) error {
 	return fmt.Errorf("%w: disk %s of VM %s cannot be restored: %w", api.ErrConflict, s.Name, j.Domain, why)
 }
 
-const copyAdvice = "to restore the VM to new images instead, use: weir restore MACHINE --at POINT --as NAME"
+// refuseInPlace refuses a disk because of the way in which this host defines or uses it.
+func (j *job) refuseInPlace(s vm.Storage, why error) error {
+	if j.target.ForFailback {
+		return api.Advise(j.refuse(s, why), "%s", api.Step("correct the definition on this host",
+			shell.Join("virsh", "-c", j.target.Libvirt, "edit", j.Domain)))
+	}
+	return api.Advise(j.refuse(s, why), "to restore the VM to new images instead, use: weir restore MACHINE --at POINT --as NAME")
+}

@@ -83,6 +83,9 @@ type Target struct {
 	Scratch   string   `json:"scratch,omitempty"`   // the directory in which QEMU may create sockets
 	Only      []string `json:"only,omitempty"`      // if set, the disks of the point to restore; all other disks are left as they are
 
+	Autostart   bool `json:"-"` // a domain that must be created starts with its host
+	ForFailback bool `json:"-"` // unlike Failback, it is also set before the images are saved
+
 	// In a failback, every disk of the point gets a place, and only the Saved images and those that have the guard are overwritten.
 	Failback bool     `json:"-"`
 	Saved    []string `json:"-"` // Plan.Images for the point that was passed to SaveDifferences

@@ -67,9 +67,8 @@ func Prefetch(ctx context.Context, t Target, p, newest Point, opt Options) (Pref
 
 // predictDifferences returns the disks that need data if they hold the newest point. Their differences lack the blocks that become zero.
 func (j *job) predictDifferences(ctx context.Context, newest Point) (changing []*disk, _ error) {
-	expected := &Baseline{Point: newest, Halted: true}
 	for _, d := range j.disks {
-		if !expected.proves(d) {
+		if d.Name == vm.NVRAMDisk || !newest.covers(d) {
 			continue
 		}
 		changes, err := newest.changesSince(ctx, j.point, d.Name)

@@ -70,7 +70,7 @@ func (c *Checkpoint) doubtfulImages(ctx context.Context, t Target) (images []*re
 		}
 		for _, x := range (domain{root: root}).storageElements() {
 			d := &disk{element: x, storage: storageOf(l, x)}
-			if saved := c.Images[d.storage.Source]; saved != nil && (!d.isFile() || !saved.unwritten(ctx, d.storage)) {
+			if saved := c.Images[d.storage.Source]; saved != nil && (!vm.ShowsAllChanges(d.storage.Path) || !saved.unwritten(ctx, d.storage)) {
 				images = append(images, &revertedImage{savedImage: saved, storage: d.storage, resizable: d.resizable()})
 			}
 		}

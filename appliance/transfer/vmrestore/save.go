@@ -67,7 +67,9 @@ func (j *job) save(ctx context.Context, d *disk, how Saving, progress progressFu
 	if err != nil {
 		return s, err
 	}
-	if err := reserve.Measure(dir).Check("the file", d.difference.Bytes()); err != nil {
+	if err := reserve.Measure(dir).Check("the file", d.difference.Bytes()); err != nil && d.former {
+		return s, api.Advise(fmt.Errorf("%w: %w", api.ErrConflict, err), "free some space, or name a directory for a new image with --dir")
+	} else if err != nil {
 		return s, errNoSpaceToSave(err)
 	}
 	s = Saved{Disk: d.Name, Volume: d.Volume.GetName(), File: unusedPath(dir, filepath.Base(d.storage.Place())+".unsent-"+how.ID, ".qcow2")}

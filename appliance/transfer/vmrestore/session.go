@@ -35,6 +35,26 @@ func (s *Session) Close() {
 	}
 }
 
+// Intact reports whether all disks that the last Sync has left open still are, and have not been written since. A restart of libvirt
+// can close them.
+func (s *Session) Intact(ctx context.Context) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range s.writers {
+		stop := context.AfterFunc(ctx, func() { _ = w.nbd.Close() })
+		intact := w.intact()
+		stop()
+		if !intact {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *writer) intact() bool {
+	return w.mark != "" && w.Flush() == nil && w.stamp == stampOf(w.chain)
+}
+
 func (s *Session) drop(source string) {
 	if w := s.writers[source]; w != nil {
 		w.Close()
@@ -47,7 +67,7 @@ func (j *job) resumeSession(ctx context.Context, l *libvirt.Libvirt) error {
 	var keep []*vm.DiskServer
 	for source, w := range j.session.writers {
 		j.interruptWith(ctx, w.Image)
-		if j.Guarded && w.mark != "" && w.Flush() == nil && w.stamp == stampOf(w.chain) {
+		if j.Guarded && w.intact() {
 			keep = append(keep, w.server)
 		} else {
 			j.session.drop(source)

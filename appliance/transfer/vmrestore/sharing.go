@@ -37,7 +37,7 @@ func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 		}
 		for _, x := range j.domain.storageElements() {
 			if s := vm.StorageOf(x); x != d.element && s.Source == d.storage.Source {
-				return api.Advise(j.refuse(d.storage, fmt.Errorf("its disk %s also depends on %s", s.Name, s.Place())), copyAdvice)
+				return j.refuseInPlace(d.storage, fmt.Errorf("its disk %s also depends on %s", s.Name, s.Place()))
 			}
 		}
 		if d.action == api.RestoreCreate {
@@ -53,7 +53,7 @@ func (j *job) checkWritable(ctx context.Context, disks []*disk) error {
 	for _, u := range users {
 		for _, path := range j.filesOf(ctx, u) {
 			if d := written[identify(path)]; d != nil && (u.domain != j.Domain || u.Source != d.storage.Source) {
-				return api.Advise(j.refuse(d.storage, fmt.Errorf("disk %s of VM %s also depends on %s", u.Name, u.domain, path)), copyAdvice)
+				return j.refuseInPlace(d.storage, fmt.Errorf("disk %s of VM %s also depends on %s", u.Name, u.domain, path))
 			}
 		}
 	}
@@ -75,27 +75,32 @@ func (j *job) checkUnmounted(d *disk, path string) error {
 	return f.Close()
 }
 
-// users lists the drives of all domains, both as they run and as they are defined.
 func (j *job) users(ctx context.Context) (users []user, err error) {
-	err = j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) error {
-		handles, _, err := l.ConnectListAllDomains(1, 0)
-		for _, h := range slices.DeleteFunc(handles, func(h libvirt.Domain) bool { return vm.IsDiskServer(h.Name) }) {
-			first := len(users)
-			for _, flags := range []libvirt.DomainXMLFlags{0, libvirt.DomainXMLInactive} {
-				d, err := readDefinition(l, h, flags)
-				if err != nil && !virt.HasCode(err, libvirt.ErrNoDomain) {
-					return err
-				}
-				for _, x := range d.storageElements() {
-					s := storageOf(l, x)
-					if s.Source != "" && !slices.ContainsFunc(users[first:], func(u user) bool { return u.Name == s.Name && u.Source == s.Source }) {
-						users = append(users, user{h.Name, s})
-					}
+	err = j.target.withLibvirt(ctx, func(l *libvirt.Libvirt) (err error) {
+		users, err = listUsers(l)
+		return err
+	})
+	return users, err
+}
+
+// listUsers lists the drives of all domains, both as they run and as they are defined.
+func listUsers(l *libvirt.Libvirt) (users []user, _ error) {
+	handles, _, err := l.ConnectListAllDomains(1, 0)
+	for _, h := range slices.DeleteFunc(handles, func(h libvirt.Domain) bool { return vm.IsDiskServer(h.Name) }) {
+		first := len(users)
+		for _, flags := range []libvirt.DomainXMLFlags{0, libvirt.DomainXMLInactive} {
+			d, err := readDefinition(l, h, flags)
+			if err != nil && !virt.HasCode(err, libvirt.ErrNoDomain) {
+				return nil, err
+			}
+			for _, x := range d.storageElements() {
+				s := storageOf(l, x)
+				if s.Source != "" && !slices.ContainsFunc(users[first:], func(u user) bool { return u.Name == s.Name && u.Source == s.Source }) {
+					users = append(users, user{h.Name, s})
 				}
 			}
 		}
-		return err
-	})
+	}
 	return users, err
 }
 

@@ -36,6 +36,8 @@ func localFiles(c vm.Chain) []string {
 	return slices.DeleteFunc(slices.Concat(c.Own, c.Backing), func(path string) bool { return !filepath.IsAbs(path) })
 }
 
+func showsAllChanges(c vm.Chain) bool { return vm.ShowsAllChanges(slices.Concat(c.Own, c.Backing)...) }
+
 // stampOf returns a text that changes when a file of the chain is written. It returns "" for a network disk, and if a file is missing or
 // hidden from this process.
 func stampOf(c vm.Chain) string {

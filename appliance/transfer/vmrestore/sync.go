@@ -31,7 +31,7 @@ type Options struct {
 	Fetched Prefetched
 	// Session keeps the disks open for the next Sync. Without it, a network disk is compared in full each time.
 	Session *Session
-	// Recheck compares devices and network disks in full, because a write by another host leaves no trace on this one.
+	// Recheck compares those disks in full that can change without a trace on this host.
 	Recheck bool
 	// Journal saves all that is overwritten.
 	Journal *Journal
@@ -49,11 +49,14 @@ type Result struct {
 	Received int64                 `json:"received"`         // compressed bytes
 	Lost     api.VolumeRanges      `json:"lost,omitempty"`
 
-	Assumed   bool     `json:"-"` // only the Baseline vouches for some blocks
-	Untracked []string `json:"-"` // the disks that differed from the Baseline, and were therefore compared in full
+	Disks     []api.RestoredDisk `json:"-"` // as in the Plan, with the images that were really used
+	Saved     []Saved            `json:"-"` // from the images that the VM had not been using
+	Assumed   []string           `json:"-"` // the disks that were not compared in full, because of the Baseline
+	Untracked []string           `json:"-"` // the disks that differed from the Baseline, and were therefore compared in full
 
-	paths map[string]string // from restoredPaths
-	kept  map[string]vm.Written
+	paths    map[string]string // from restoredPaths
+	kept     map[string]vm.Written
+	unshared map[string]bool // the sources on which no other drive depends
 }
 
 // ImageState identifies the content of an image.
@@ -71,7 +74,7 @@ func (f progressFunc) report(verb string, d *disk, done, total int64) {
 	}
 }
 
-// Sync makes the disks of a domain equal to a point. On success they are verified and on stable storage, and the domain has the guard.
+// Sync makes the disks of a domain equal to a point. On success they are on stable storage, and the domain has the guard.
 // After an error, the domain either has the guard or is unchanged.
 func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if opt.Session == nil {
@@ -113,6 +116,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 		err = j.journal.preserve(ctx, j, j.disks, opt.Progress)
 	}
 	if err == nil {
+		err = j.saveFormerImages(ctx, changing, opt.Progress)
+	}
+	if err == nil {
 		err = j.openWriters(ctx, changing)
 	}
 	if err != nil {
@@ -137,7 +143,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 // compareDisks returns the disks that differ from the point.
 func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, _ error) {
 	for _, d := range j.disks {
-		if d.unstamped() && !d.readOnly() { // the next Sync relies on the session, even if nothing is written
+		if d.unstamped() && !d.mayBeShared() { // the next Sync relies on the session, even if nothing is written
 			if err := j.openWriter(ctx, d, 0); err != nil {
 				return nil, err
 			}
@@ -145,10 +151,24 @@ func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, 
 		if err := j.compare(ctx, d, j.nearOf(ctx, d), opt); err != nil {
 			return nil, fmt.Errorf("comparing disk %s: %w", d.Name, cmp.Or(ctx.Err(), err))
 		}
-		if d.source.Equal(d.difference) && d.chain.Size == d.newSize {
+	}
+	// If no change was tracked, the reason for the restore can only be one that the tracking has missed.
+	idle := !slices.ContainsFunc(j.disks, func(d *disk) bool { return d.Name != vm.NVRAMDisk && d.differs() })
+	for _, d := range j.disks {
+		if idle && d.assumed {
+			if err := j.compareWhole(ctx, d, opt); err != nil {
+				return nil, fmt.Errorf("comparing disk %s: %w", d.Name, cmp.Or(ctx.Err(), err))
+			}
+		}
+		if !d.differs() {
 			continue
 		}
-		if d.action == api.RestoreAttach && d.unstamped() && !j.target.Failback {
+		if d.clone != "" {
+			if err := j.leaveTemplate(ctx, d, opt); err != nil {
+				return nil, err
+			}
+		}
+		if d.action == api.RestoreAttach && !d.former && !showsAllChanges(d.chain) && !j.target.Failback {
 			return nil, api.Advise(j.refuse(d.storage, fmt.Errorf("%s differs from the point, and may have been put to another use since a restore detached it", d.storage.Place())),
 				"to have it saved and overwritten, attach it to the VM, and try again")
 		}
@@ -157,6 +177,8 @@ func (j *job) compareDisks(ctx context.Context, opt Options) (changing []*disk, 
 	return changing, nil
 }
 
+func (d *disk) differs() bool { return !d.source.Equal(d.difference) || d.chain.Size != d.newSize }
+
 // unstamped reports whether d has an image on which a write leaves no trace.
 func (d *disk) unstamped() bool { return d.stamp == "" && d.action != api.RestoreCreate }
 
@@ -164,12 +186,12 @@ func (j *job) changedError() error {
 	return api.Advise(fmt.Errorf("%w: VM %s is running, or was started or changed after the restore had begun", api.ErrConflict, j.Domain), "shut it down, and try again")
 }
 
-// nearOf returns the local content for a disk, or nil. That includes the image of a copy's original, and a damaged image.
+// nearOf returns the local content for a disk, or nil. That includes the image of a copy's original, and an image that is replaced.
 func (j *job) nearOf(ctx context.Context, d *disk) blocksync.Reader {
 	var other *Image // nil after an error, because the provider has the content too
 	switch {
-	case d.damaged.Path != "":
-		other, _ = openImage(ctx, d.damaged, reading)
+	case d.replaced.Path != "":
+		other, _ = openImage(ctx, d.replaced, reading)
 	case j.target.CopyOf != "":
 		other, _ = OpenDisk(ctx, Target{Libvirt: j.target.Libvirt, UUID: j.target.CopyOf}, d.Name)
 	}
@@ -215,8 +237,8 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	if opt.Baseline.proves(d) {
 		return opt.Baseline.compare(ctx, j.point, d, image)
 	}
-	if !d.holds(opt.Since) || opt.Recheck && (!d.isFile() || d.unstamped()) {
-		return d.compareAll(ctx, image, opt.Progress)
+	if !d.holds(opt.Since) || (opt.Recheck && !showsAllChanges(d.chain)) {
+		return j.compareWhole(ctx, d, opt)
 	}
 	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), opt.Since.Images[d.Name].State)
 	if errors.Is(err, rpc.ErrUnknown) || errors.Is(err, rpc.ErrBadRequest) { // that point is deleted, or is not older
@@ -230,8 +252,18 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	return err
 }
 
+// compareWhole compares all of an image that the job has not written yet.
+func (j *job) compareWhole(ctx context.Context, d *disk, opt Options) error {
+	image, err := j.read(ctx, d)
+	if err == nil {
+		err = d.compareAll(ctx, image, opt.Progress)
+	}
+	d.untracked = err == nil && opt.Baseline.contradicts(d)
+	return err
+}
+
 func (d *disk) compareAll(ctx context.Context, image *Image, progress progressFunc) (err error) {
-	d.lost, d.untracked, d.assumed = nil, d.assumed, false
+	d.lost, d.assumed = nil, false
 	d.difference, err = d.source.Compare(ctx, image, func(off int64) { progress.report("comparing", d, off, d.Volume.GetSize()) })
 	return err
 }
@@ -246,10 +278,10 @@ func (j *job) check(ctx context.Context, changing []*disk, opt Options) error {
 		}
 		lost = d.appendRanges(lost, known)
 	}
-	// Reading the images of all other domains takes long, so a Sync that continues another relies on its result.
 	var unchecked []*disk
 	for _, d := range j.disks {
-		if readOnly := d.readOnly(); readOnly && slices.Contains(changing, d) || !readOnly && !(j.Guarded && d.holds(opt.Since)) {
+		needed := !d.mayBeShared() || slices.Contains(changing, d)
+		if known := j.wasUnshared(d) && d.holds(opt.Since); needed && !known {
 			unchecked = append(unchecked, d)
 		}
 	}
@@ -294,6 +326,7 @@ func (j *job) write(ctx context.Context, d *disk, progress progressFunc) (err er
 			return err
 		}
 	}
+	d.untracked = d.untracked || d.assumed
 	if err := d.compareAll(ctx, image, progress); err != nil {
 		return err
 	}
@@ -328,7 +361,8 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.restoredPaths(), kept: j.kept, Assumed: len(j.kept) > 0}
+	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.restoredPaths(), kept: j.kept,
+		Disks: j.Disks, Saved: j.saved, unshared: map[string]bool{}}
 	for _, d := range j.disks {
 		for _, path := range d.chain.Own {
 			if err := syncFile(path); err != nil {
@@ -342,7 +376,10 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 		}
 		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
-		r.Assumed = r.Assumed || d.assumed
+		r.unshared[d.storage.Source] = !d.mayBeShared()
+		if d.assumed {
+			r.Assumed = append(r.Assumed, d.Name)
+		}
 		if d.untracked {
 			r.Untracked = append(r.Untracked, d.Name)
 		}

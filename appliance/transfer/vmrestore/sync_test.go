@@ -81,12 +81,30 @@ func sharedImages(r *rig) {
 	r.must(os.Link(r.Images[0], link))
 	r.Tool("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", r.Images[1], middle)
 	r.Tool("qemu-img", "create", "-f", "qcow2", "-F", "qcow2", "-b", "middle", top)
-	for _, image := range []string{link, top} {
-		r.Libvirt.Define(r.t, fmt.Sprintf(`<domain type='qemu'><name>other</name><memory>65536</memory><os><type>hvm</type></os><devices>
-			<disk type='file'><driver type='qcow2'/><source file='%s'/><target dev='vda'/></disk></devices></domain>`, image))
-		r.wantRefusal(content(1), Options{}, "disk vda of VM other also depends on")
-		r.Libvirt.Virsh(r.t, "undefine", "other")
+	r.defineOther(link)
+	r.wantRefusal(content(1), Options{}, "disk vda of VM other also depends on")
+	r.Libvirt.Virsh(r.t, "undefine", "other")
+	r.defineOther(top)
+	r.restoreTemplate()
+	r.Libvirt.Virsh(r.t, "undefine", "other")
+}
+
+func (r *rig) defineOther(image string) {
+	r.Libvirt.Define(r.t, fmt.Sprintf(`<domain type='qemu'><name>other</name><memory>65536</memory><os><type>hvm</type></os><devices>
+		<disk type='file'><driver type='qcow2'/><source file='%s'/><target dev='vda'/></disk></devices></domain>`, image))
+}
+
+// restoreTemplate expects that hdb keeps its image only while that equals the point.
+func (r *rig) restoreTemplate() {
+	c := disks{"hda": make([]byte, diskBytes), "hdb": make([]byte, diskBytes)}
+	result := r.sync(c, Options{})
+	if !strings.Contains(r.definition(), r.Images[1]) {
+		r.t.Error("an unchanged template has got a new image")
 	}
+	c["hdb"][0]++
+	r.sync(c, Options{Since: result})
+	r.release(c)
+	r.wantImage(r.Images[1], make([]byte, diskBytes))
 }
 
 func advance(r *rig) {

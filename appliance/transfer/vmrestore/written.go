@@ -25,7 +25,7 @@ func (j *job) stampKept(b *Baseline) map[string]vm.Written {
 	paths := map[string]string{}
 	for _, d := range j.Disks {
 		taken := slices.ContainsFunc(j.disks, func(other *disk) bool { return other.Name == d.Name })
-		if d.Action == api.RestoreKeep && !taken && b != nil && b.volumeOf(d.Name) != nil && (b.Halted || !b.Shared) {
+		if d.Action == api.RestoreKeep && !taken && b != nil && b.volumeOf(d.Name) != nil && (b.Halted || vm.ShowsAllChanges(d.Image)) {
 			paths[d.Name] = d.Image
 		}
 	}
@@ -41,6 +41,9 @@ func stampPaths(paths map[string]string) map[string]vm.Written {
 	}
 	return disks
 }
+
+// ReliesOnTracking reports whether a disk, restored or not, is taken to be unchanged in places that were not read.
+func (r Result) ReliesOnTracking() bool { return len(r.Assumed) > 0 || len(r.kept) > 0 }
 
 // Stamps describes the known images for their protector, without any changed range. It must be called as soon as the images are closed,
 // which may write to them, and before Release. It is empty for a Result that was loaded from a record.

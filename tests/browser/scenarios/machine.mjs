@@ -122,7 +122,7 @@ await scenario(async () => {
     await accessible(gateway, "restore");
     expectImage(2);
     await confirm(gateway, "web", "Restore machine");
-    await sees(gateway, "#preview .outcome", "is restored and verified");
+    await sees(gateway, "#preview .outcome", "is restored");
     expectImage(1);
     await virsh(facts.home, "start", "web");
     await snapshot("restored");

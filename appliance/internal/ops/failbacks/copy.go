@@ -59,6 +59,12 @@ func (r imageRecord) limit(t vmrestore.Target) vmrestore.Target {
 	return t
 }
 
+// isCurrent reports whether the images need no work for the newest point. Images that were closed may have to be compared in full,
+// which must not be left to the last copy, while the VM is down.
+func (r imageRecord) isCurrent(newest api.Point, sighted int64, stillOpen bool) bool {
+	return r.Latest != nil && sighted == r.Sighted && newest == describe.Point(r.Synced.Point) && stillOpen
+}
+
 // copyState is kept between the copies of a machine. Only its current task uses it.
 type copyState struct {
 	unpin   func()       // releases the point that the images have
@@ -193,9 +199,12 @@ func (s *images) sync(ctx context.Context, p failback.Permit, point api.Point, o
 		return err
 	}
 	sighted, err := s.checkStale(ctx, p.Group, p.Domain)
-	current := r.Latest != nil && sighted == r.Sighted && describe.RPCPoint(info.GetPoint()) == describe.Point(r.Synced.Point)
-	if err != nil || current && point.Digest == "" && !opt.Recheck {
+	if err != nil {
 		return err
+	}
+	optional := point.Digest == "" && !opt.Recheck
+	if optional && r.isCurrent(describe.RPCPoint(info.GetPoint()), sighted, state.session.Intact(ctx)) {
+		return nil
 	}
 	if !p.Domain.Create || !r.Synced.Point.IsZero() { // Sync would create it, for example on the other host of a pair
 		if _, err := domainOf(p.Domain).Describe(ctx); err != nil {

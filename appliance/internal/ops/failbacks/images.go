@@ -27,7 +27,7 @@ type images struct {
 func (c Components) targetOf(p failback.Permit) vmrestore.Target {
 	d := p.Domain
 	return vmrestore.Target{Libvirt: d.Libvirt, UUID: d.UUID, Name: d.Name, Directory: d.Dir, Exclude: d.Exclude, Confirmed: d.Confirmed,
-		Scratch: c.VMs.ScratchFor(p.Machine, d.Libvirt)}
+		Scratch: c.VMs.ScratchFor(p.Machine, d.Libvirt), ForFailback: true}
 }
 
 func (c Components) contentAt(ctx context.Context, p failback.Permit, point string) (vmrestore.Point, error) {

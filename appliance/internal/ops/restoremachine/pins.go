@@ -35,8 +35,11 @@ func (s *Service) pin(ctx context.Context, r record) error {
 	return nil
 }
 
-// NeedsPin reports whether a request or the record of an unfinished restore uses a pin.
-func (s *Service) NeedsPin(id ident.UUID) bool {
+// NeedsPin reports whether a restore that is unfinished or unverified uses a pin.
+func (s *Service) NeedsPin(id ident.UUID) bool { return s.writesFrom(id) || s.protections.NeedsPin(id) }
+
+// writesFrom reports whether a request or the record of an unfinished restore uses a pin.
+func (s *Service) writesFrom(id ident.UUID) bool {
 	if _, ok := s.requested.Load(id); ok {
 		return true
 	}
@@ -73,10 +76,10 @@ func (s *Service) releasePins(ctx context.Context) (settled bool) {
 	settled = err == nil
 	for _, p := range list.GetPins() {
 		id, _ := rpc.ToUUID(p.GetId()) // the cluster has checked it, and the point
-		if !strings.HasPrefix(p.GetNote(), pinNote) || s.NeedsPin(id) {
+		if !strings.HasPrefix(p.GetNote(), pinNote) || s.writesFrom(id) {
 			continue
 		}
-		if s.mayRelease(ctx, id, p) {
+		if !s.protections.NeedsPin(id) && s.mayRelease(ctx, id, p) {
 			_, err = calls.RemovePin(ctx, &rpc.RemovePinRequest{Id: id[:], Force: true})
 			settled = settled && err == nil
 		} else {

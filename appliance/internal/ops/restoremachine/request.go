@@ -30,9 +30,10 @@ type request struct {
 	known   vmrestore.Options // its Baseline and Fetched, which no record keeps
 	result  api.MachineRestored
 
-	allowRounds func() // ends the hold of the undo snapshot, and can be repeated
-	unverified  bool   // the comparison of the running VM for CompareFirst has failed
-	adoptedFrom string // the gateway from which the request takes the machine over
+	damaged     []string // the disks on which an earlier restore has missed damage
+	allowRounds func()   // ends the hold of the undo snapshot, and can be repeated
+	unverified  bool     // the comparison of the running VM for CompareFirst has failed
+	adoptedFrom string   // the gateway from which the request takes the machine over
 }
 
 // RestoreVM implements admin.MachineRestorer.
@@ -79,6 +80,8 @@ func (s *Service) RestoreVM(ctx context.Context, name string, in api.MachineRest
 func (s *Service) plan(ctx context.Context, q *request) (err error) {
 	m, r := q.machine, &q.record
 	if r.inPlace() {
+		r.Target.Autostart = r.Target.Autostart || m.seen.GetMachine().GetHome().GetAutostart() // a takeover replaces the home
+		q.damaged = s.protections.DamagedDisks(m.name)
 		err = m.checkHere()
 	}
 	if err == nil {
@@ -229,7 +232,8 @@ func (s *Service) carryOut(ctx context.Context, q *request, report func(api.Prog
 		return q.offerStart(ctx, s.explainFailure(ctx, q.record, err))
 	}
 	q.result.Written, q.result.Received, q.result.Lost = written.Written, written.Received, written.Lost
-	q.result.Compared, q.result.CompareLater = written.Compared, written.Assumed
+	q.result.Compared, q.result.CompareLater = written.Compared, len(written.Assumed) > 0
+	q.result.Disks, q.result.Untracked = written.Disks, written.Untracked
 	err = s.start(ctx, q.record)
 	q.result.Started = q.Start && err == nil
 	return err

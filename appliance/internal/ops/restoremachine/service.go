@@ -24,6 +24,10 @@ type Protections interface {
 	Identities() map[string]string
 	Protection(machine string) (api.Protection, error)
 	PauseProtection(ctx context.Context, machine string, in api.ProtectionPause) (api.Protection, error)
+	NoteRestored(machine string, point ident.Seq, pin ident.UUID, only, assumed []string) error
+	NeedsPin(pin ident.UUID) bool
+	DamagedDisks(machine string) []string
+	AllowDamage(machine string) (end func())
 }
 
 // VMs is the part of the gateway that runs the protectors of VMs.

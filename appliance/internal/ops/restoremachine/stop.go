@@ -21,6 +21,9 @@ func (q *request) halts() bool {
 
 // prepare stops the VM, saves its state, and stores the record.
 func (s *Service) prepare(ctx context.Context, q *request, report func(api.Progress)) error {
+	if len(q.damaged) > 0 && covers(q.OnlyDisks(), q.damaged) {
+		defer s.protections.AllowDamage(q.record.Machine)()
+	}
 	if q.plan.Running {
 		if err := s.prefetch(ctx, q, report); err != nil {
 			return fmt.Errorf("VM %s was neither stopped nor changed: %w", q.plan.Domain, fromCluster(err))
@@ -79,7 +82,7 @@ func (s *Service) catchUp(ctx context.Context, q *request, report func(api.Progr
 	defer stop()
 	defer s.expectEarlier(g, q.record)()
 	s.pause(ctx, q.record, 0)
-	if q.CompareFirst { // the undo snapshot must not rely on the tracking either
+	if q.situation().verifiesRunning() { // the undo snapshot must not rely on the tracking either
 		result := g.Protector().Verify(ctx, g.Path.Volumes(), report)
 		q.unverified = result == nil || result.Error != ""
 	} else if err := g.Protector().CatchUp(ctx); err != nil {

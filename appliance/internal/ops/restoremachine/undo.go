@@ -44,7 +44,7 @@ func (s *Service) saveState(ctx context.Context, q *request, report func(api.Pro
 	}
 	defer end()
 	saved, err := s.snapshot(ctx, q)
-	if err != nil || q.whyNoBaseline() != "" {
+	if err != nil || q.situation().whyNoBaseline() != "" {
 		return err
 	}
 	if err := m.load(ctx, fmt.Sprint(saved.End), saved.Digest); err != nil { // m is a copy

@@ -46,19 +46,31 @@ func (s *Service) write(ctx context.Context, m machine, r record, opt vmrestore.
 		return result, err
 	}
 	s.noteEnded(r.Target.UUID)
-	level, text := "info", fmt.Sprintf("VM %s was restored to %s of machine %s, and %s were written", r.Target.Name, cluster.PointLabel(m.info), r.Machine,
-		humanize.IBytes(uint64(result.Written)))
+	level, text := r.outcome(cluster.PointLabel(m.info), result)
+	m.group.Event(level, "machine.restored", text)
+	return result, nil
+}
+
+// outcome returns the event for a finished restore.
+func (r record) outcome(point string, result vmrestore.Result) (level, text string) {
+	level = "info"
+	text = fmt.Sprintf("VM %s was restored to %s of machine %s, and %s were written", r.Target.Name, point, r.Machine, humanize.IBytes(uint64(result.Written)))
+	if len(result.Assumed) > 0 {
+		text += "; the other blocks have yet to be compared"
+	}
 	if len(result.Lost) > 0 {
 		level, text = "warning", text+"; it has zeroes in place of "+result.Lost.Text()
 	}
 	for _, disk := range result.Untracked {
-		level, text = "warning", text+"; another program had written to disk "+disk+", so it was compared in full, and the undo snapshot lacks those writes"
+		level, text = "warning", text+"; the storage or another program had changed disk "+disk+", and the undo snapshot lacks those changes"
+	}
+	for _, saved := range result.Saved {
+		text += "; the overwritten blocks of disk " + saved.Disk + " are saved in " + saved.File
 	}
 	if r.Undo != "" {
 		text += "; to undo it, run: " + r.command(r.Undo)
 	}
-	m.group.Event(level, "machine.restored", text)
-	return result, nil
+	return level, text
 }
 
 // sync marks the machine and writes its disks. If the VM has run on another host meanwhile, it compares them again.
@@ -96,7 +108,7 @@ func (s *Service) start(ctx context.Context, r record) error {
 		_ = s.noteStarted(r) // the worker repeats it
 		return nil
 	}
-	err = fmt.Errorf("%w: VM %s is restored and verified, but has not started: %v", api.ErrConflict, r.Target.Name, err)
+	err = fmt.Errorf("%w: VM %s is restored, but has not started: %v", api.ErrConflict, r.Target.Name, err)
 	s.proc.EventsOf(r.Machine)("error", "machine.restore_failed", err.Error())
 	return api.Advise(err, "%s", api.Step("remove the cause, and start it", shell.Join("virsh", "--connect", r.Target.Libvirt, "start", r.Target.Name)))
 }
@@ -129,12 +141,15 @@ func (m machine) writtenSince(ctx context.Context, result vmrestore.Result, base
 func (s *Service) release(ctx context.Context, m machine, r record, result vmrestore.Result, base *vmrestore.Baseline) error {
 	var end uint64
 	var disks map[string]vm.Written
-	if result.Assumed {
+	if result.ReliesOnTracking() {
 		if err := s.vms.CompareSoon(r.Machine); err != nil {
 			return err
 		}
 	}
 	if r.inPlace() {
+		if err := s.protections.NoteRestored(r.Machine, r.Point.End, s.pinID(r.Target.UUID, r.Point), r.Target.Only, result.Assumed); err != nil {
+			return err
+		}
 		end, disks = m.writtenSince(ctx, result, base)
 		if err := m.cluster.ClearWriting(ctx, m.id); err != nil {
 			return err

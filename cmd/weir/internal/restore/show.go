@@ -85,7 +85,11 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 		if v.Libvirt == virt.SystemURI {
 			start = shell.Join("virsh", "start", v.Domain)
 		}
-		p.Line("VM %s is restored and verified: %s written, %s received.", v.Domain, output.Size(v.Written), output.Size(v.Received))
+		state := "restored and verified"
+		if v.CompareLater {
+			state = "restored"
+		}
+		p.Line("VM %s is %s: %s written, %s received.", v.Domain, state, output.Size(v.Written), output.Size(v.Received))
 		if v.Started {
 			p.Line("It has been started.")
 		} else {
@@ -94,6 +98,9 @@ func (r *command) showResult(p *output.Printer, v api.MachineRestored) {
 		if v.CompareLater {
 			p.Line("Only the changed blocks were read. The rest is compared in the background, and a difference raises an alert.")
 		}
+	}
+	for _, disk := range v.Untracked {
+		p.Line("warning: the storage or another program had changed disk %s. The restore has removed those changes, and the undo snapshot lacks them.", disk)
 	}
 	for _, x := range v.Lost {
 		p.Line("warning: %s are lost, and now read as zeroes", api.VolumeRanges{x}.Text())

@@ -105,6 +105,8 @@ func showVerify(p *output.Printer, r api.VerifyResult) {
 
 func showMachine(p *output.Printer, m api.VerifyMachine) {
 	switch {
+	case m.Damaged:
+		p.Line("machine %s DIFFERS from its copy: %s", m.Machine, m.Error)
 	case m.Error != "":
 		p.Line("machine %s was NOT COMPARED in full with its copy: %s", m.Machine, m.Error)
 	case m.Equal:
