@@ -150,9 +150,10 @@ func (rp *Reporter) Report(_ context.Context, r *peer.ReportRequest) (*peer.Repo
 // reportFaults adds the problems that keep this node from storing points. r must already hold the disk's size and free
 // space.
 func (rp *Reporter) reportFaults(r *peer.ReportReply) {
-	// Packs that would use the reserve are refused, so a disk that Weir has filled stops slightly short of it.
+	// Packs that would use the reserve are refused, so a disk that Weir has filled stops up to one pack short of it.
 	reserve := uint64(max(rp.opt.ReserveBytes, 0))
-	r.Full = r.DiskBytes > 0 && r.FreeBytes <= reserve+reserve/16
+	margin := max(reserve/16, min(pack.MaxBytes, reserve))
+	r.Full = r.DiskBytes > 0 && r.FreeBytes <= reserve+margin
 	if err := rp.store.BucketErr(); err != nil {
 		r.BucketError, r.BucketAdvice = strings.ToValidUTF8(err.Error(), "?"), cloud.Advice(err)
 	}
