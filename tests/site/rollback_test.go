@@ -46,6 +46,7 @@ func storageRollback(t *testing.T, l *lab) {
 	v, old := s.vms[0], s.randomCells(256)
 	device := s.onDevice(data, old)
 	device.idle = true
+	device.opaque = false // rounds must read it while the VM is off
 	v.plug(device, old)
 	d := sanDisk{v, "/sys/block/" + filepath.Base(device.image)}
 	old = slices.Clone(old)

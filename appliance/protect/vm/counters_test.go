@@ -3,9 +3,10 @@ package vm
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
-	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
@@ -17,12 +18,9 @@ func TestDeviceWithoutCounters(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	file := filepath.Join(t.TempDir(), "disk")
-	must(os.WriteFile(file, make([]byte, 1<<20), 0o600))
-	loop, err := harness.OpenLoop(t.Context(), file)
-	must(err)
-	defer loop.Close()
-	device := loop.Name()
+	v := vmtest.New(t, vmtest.Options{Formats: []string{"raw"}, Size: 1 << 20})
+	device := strings.TrimSpace(v.Tool("losetup", "--find", "--show", v.Images[0]))
+	defer v.Tool("losetup", "--detach", device)
 	setting := "/sys/block/" + filepath.Base(device) + "/queue/iostats"
 	defer os.WriteFile(setting, []byte("1"), 0) // it outlives the attachment
 	for _, value := range []string{"1", "0"} {
