@@ -57,7 +57,7 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 		"the freeze times out":        {"thawed", "freeze", 0, outcome{steps: "status freeze thaw begin"}},
 		"the backup fails":            {"thawed", "begin", 0, outcome{steps: "status freeze begin thaw", failed: true}},
 		"the backup is slow to begin": {"thawed", "", 2 * frozenMax, outcome{steps: "status freeze thaw begin"}},
-		"the thaw times out":          {"thawed", "thaw", 0, outcome{steps: "status freeze begin thaw", failed: true, thawDue: true}},
+		"the thaw times out":          {"thawed", "thaw", 0, outcome{steps: "status freeze begin thaw", thawDue: true}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			dir, agent := t.TempDir(), failingAgent{status: c.status, fails: c.fails, steps: make(chan string, 10)}
@@ -70,8 +70,49 @@ func TestEveryFreezeIsThawed(t *testing.T) {
 				steps = append(steps, <-agent.steps)
 			}
 			got := outcome{strings.Join(steps, " "), notFrozen == nil && err == nil, err != nil, thawIsDue(dir)}
-			if got != c.want || errors.Is(err, errFrozen) != c.want.thawDue {
+			if got != c.want {
 				t.Errorf("%s: got %+v and error %v, want %+v", name, got, err, c.want)
+			}
+		})
+	}
+}
+
+// slowAgent handles one command at a time, as QEMU's agent does. A freeze completes even if its caller has given up.
+type slowAgent struct {
+	hypervisor
+	freezeTakes time.Duration
+	busyUntil   time.Time
+	frozen      bool
+}
+
+func (a *slowAgent) agent(_ context.Context, command string, result any) error {
+	if command == freezeCommand {
+		a.busyUntil, a.frozen = time.Now().Add(a.freezeTakes), true
+	}
+	time.Sleep(min(time.Until(a.busyUntil), agentTimeoutOf(command)))
+	switch {
+	case time.Now().Before(a.busyUntil):
+		return context.DeadlineExceeded
+	case command == "guest-fsfreeze-status":
+		*result.(*string) = "thawed"
+	case command == "guest-fsfreeze-thaw":
+		a.frozen = false
+	}
+	return nil
+}
+
+func TestSlowFreezeNeverCostsTheRound(t *testing.T) {
+	for seconds, consistent := range map[time.Duration]bool{12: true, 25: true, 110: true, 125: false, 600: false} {
+		synctest.Test(t, func(t *testing.T) {
+			dir, agent := t.TempDir(), &slowAgent{freezeTakes: seconds * time.Second}
+			begun := false
+			notFrozen, err := whileFrozen(t.Context(), agent, dir, func() error {
+				begun = true
+				return nil
+			})
+			keepThawing(t.Context(), agent, dir)
+			if err != nil || !begun || (notFrozen == nil) != consistent || agent.frozen {
+				t.Errorf("%d s: begun %v, still frozen %v, warning %v, error %v", seconds, begun, agent.frozen, notFrozen, err)
 			}
 		})
 	}

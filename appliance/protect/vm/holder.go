@@ -71,7 +71,7 @@ type holder struct {
 	hypervisor hypervisor
 	scratch    *scratchSpace
 	jobs       []blockJob
-	thawWasDue bool // an earlier holder has given up on a thaw, so this one tries only once
+	thawWasDue bool // an earlier holder has left a thaw, so this one does not wait for it
 }
 
 // runHolder reports whether it has completed a backup and left nothing behind.
@@ -106,7 +106,7 @@ func runHolder(in io.Reader, out io.Writer) bool {
 	}
 	if err != nil {
 		_ = replies.Encode(snapshot{Error: err.Error()})
-		h.cleanUp()
+		h.finish(locked)
 		return false
 	}
 	// The snapshot may be larger than the pipe, and a stalled gateway must not hold up the watch or the cleanup.
@@ -122,12 +122,16 @@ func runHolder(in io.Reader, out io.Writer) bool {
 	}
 	verdicts <- v
 	defer replying.Wait()
-	return h.cleanUp()
+	return h.finish(locked)
 }
 
 // begin begins the backup. It is not interrupted, because libvirt would complete an abandoned call after the cleanup.
 func (h *holder) begin() (snap snapshot, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
+	limit := stepTimeout
+	if h.Config.Freeze {
+		limit += freezeDelayMax
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	if h.hypervisor, err = connect(ctx, h.Config); err != nil {
 		return snap, err
@@ -241,6 +245,7 @@ func (h *holder) serve(released context.Context, listener net.Listener) error {
 	relaying, stop := context.WithCancel(released)
 	var relayed sync.WaitGroup
 	relayed.Go(func() { relay(relaying, listener, h.socket(), h.checkJobs) })
+	relayed.Go(func() { keepThawing(relaying, h.hypervisor, h.Dir) })
 	var err error
 	select {
 	case <-released.Done():
@@ -275,6 +280,13 @@ func (h *holder) checkJobs() error {
 	return nil
 }
 
+// finish cleans up, releases the lock, and waits until the guest is thawed.
+func (h *holder) finish(locked io.Closer) (clean bool) {
+	clean = h.cleanUp()
+	locked.Close()
+	return clean && (h.thawWasDue || awaitThaw(h.Config, h.Dir))
+}
+
 // cleanUp ends the backup. If it gives up, the gateway has to continue.
 func (h *holder) cleanUp() (clean bool) {
 	if h.hypervisor == nil {
@@ -287,7 +299,9 @@ func (h *holder) cleanUp() (clean bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), cleanUpPatience)
 	defer cancel()
 	for delay := time.Duration(0); backoff.Sleep(ctx, delay) == nil; delay = cleanUpDelays.Next(delay) {
-		if err := cleanUp(ctx, h.Config, h.Dir); err == nil || errors.Is(err, errFrozen) && h.thawWasDue || errors.Is(err, errBusy) && h.scratch == nil {
+		err := cleanUp(ctx, h.Config, h.Dir)
+		untouched := errors.Is(err, errBusy) && h.scratch == nil
+		if err == nil || errors.Is(err, errFrozen) || untouched {
 			return true
 		}
 	}

@@ -71,7 +71,7 @@ func (q *plainQEMU) monitor(ctx context.Context, command string, args qmp.Args, 
 }
 
 func (q *plainQEMU) agent(ctx context.Context, command string, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, agentTimeoutOf(command))
 	defer cancel()
 	conn, err := qmp.DialAgent(ctx, q.config.GuestAgent)
 	if err != nil {

@@ -47,7 +47,7 @@ func vmCommand() *cobra.Command {
 		return r.Do(func(d *client.Client) error {
 			result, err := o.protect(c, d)
 			if err == nil {
-				err = r.Print(c, result, func(p *output.Printer) { showVMs(p, result) })
+				err = r.Print(c, result, func(p *output.Printer) { o.show(p, result) })
 			}
 			for _, s := range result.Skipped {
 				if s.Failed && err == nil {
@@ -110,7 +110,7 @@ func (o *vmOptions) protect(c *cobra.Command, d *client.Client) (api.VMProtectRe
 	return result, err
 }
 
-func showVMs(p *output.Printer, result api.VMProtectResult) {
+func (o *vmOptions) show(p *output.Printer, result api.VMProtectResult) {
 	for _, m := range result.Items {
 		p.Line("Protecting machine %s, with a round every %s.", m.Machine, time.Duration(m.Every*float64(time.Second)))
 		if m.LocalCopy != "" {
@@ -119,6 +119,11 @@ func showVMs(p *output.Printer, result api.VMProtectResult) {
 	}
 	for _, s := range result.Skipped {
 		p.Line("Skipped VM %s: %s", s.Name, s.Reason)
+	}
+	if o.request.Freeze {
+		p.Line("On Windows, each freeze counts as a full backup, which breaks the differential backups of SQL Server.")
+		p.Line("To prevent that, run this in each Windows guest, and again after each update of its agent:")
+		p.Line(`  reg add "HKLM\SYSTEM\CurrentControlSet\Services\QEMU Guest Agent VSS Provider" /v VssOption /t REG_DWORD /d 5 /f`)
 	}
 	switch {
 	case len(result.Items) == 1:
