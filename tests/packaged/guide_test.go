@@ -61,7 +61,7 @@ func TestGuideFromThePackage(t *testing.T) {
 	source.run("ip link set eth0 down; virsh destroy db")
 	standby.await("weir status | grep unreachable")
 	next("failover")
-	standby.inGuest("$(virsh list --name)", "echo away >>/history; cat /history", "first\nrestored\naway\n")
+	standby.inGuest("$(virsh list --persistent --name)", "echo away >>/history; cat /history", "first\nrestored\naway\n")
 
 	source.run("ip link set eth0 up; ip route add default dev eth0; systemctl restart weir-gateway")
 	next("failback")

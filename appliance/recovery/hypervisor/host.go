@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/digitalocean/go-libvirt"
@@ -21,7 +23,7 @@ type Host struct {
 	KVM      bool
 	TPM      bool // it can emulate one
 	Firmware []api.Firmware
-	// AvailableMemory is in bytes, and includes the page cache.
+	// AvailableMemory is in bytes, and includes the page cache and that of ZFS.
 	AvailableMemory int64
 	// VariablesOnlyInFiles is set for libvirt before 8.5, which cannot read UEFI variables from a device or over NBD.
 	VariablesOnlyInFiles bool
@@ -74,7 +76,22 @@ func availableMemory(l *libvirt.Libvirt) (bytes int64, err error) {
 			bytes += int64(s.Value) << 10
 		}
 	}
-	return bytes, err
+	arc, _ := os.ReadFile(arcStatsPath) // the daemon is local, and the file exists only with ZFS
+	return bytes + reclaimableARC(string(arc)), err
+}
+
+const arcStatsPath = "/proc/spl/kstat/zfs/arcstats"
+
+// reclaimableARC returns the bytes by which the cache of ZFS shrinks when memory is needed. Linux counts them as used.
+// Each line of stats has a name, a type and a value.
+func reclaimableARC(stats string) int64 {
+	values := map[string]int64{}
+	for line := range strings.Lines(stats) {
+		if fields := strings.Fields(line); len(fields) == 3 {
+			values[fields[0]], _ = strconv.ParseInt(fields[2], 10, 64)
+		}
+	}
+	return max(values["size"]-values["c_min"], 0)
 }
 
 // Interface reports whether the hypervisor has a network interface with the name, and whether that is a Linux bridge.

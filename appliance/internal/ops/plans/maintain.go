@@ -31,7 +31,7 @@ func (s *Service) maintain(ctx context.Context) {
 				continue
 			}
 			clear(watches[p.name()].nics)
-			if _, err := s.CheckPlan(ctx, p.name()); err != nil && ctx.Err() == nil {
+			if _, err := s.renewReadiness(ctx, p.name()); err != nil && ctx.Err() == nil {
 				s.proc.Log.Warn("cannot check the readiness of a recovery plan", "plan", p.name(), "error", err)
 			}
 		}

@@ -33,8 +33,14 @@ const (
 	causeMax     = 500 // characters of the stored cause
 )
 
-// CheckPlan implements admin.Plans. The result is stored only at the plan's own node, because other nodes have other hypervisors.
+// CheckPlan implements admin.Plans.
 func (s *Service) CheckPlan(ctx context.Context, name string) (api.PlanStatus, error) {
+	s.trials.forget()
+	return s.renewReadiness(ctx, name)
+}
+
+// renewReadiness checks a plan. The result is stored only at the plan's own node, because other nodes have other hypervisors.
+func (s *Service) renewReadiness(ctx context.Context, name string) (api.PlanStatus, error) {
 	p, groups, err := s.viewOne(ctx, name)
 	if err != nil {
 		return api.PlanStatus{}, err
@@ -109,6 +115,10 @@ func (s *Service) checkReadiness(ctx context.Context, p *planRecord, groups grou
 	}
 	s.checkServing(limited, &f, served)
 	hosts := s.hypervisors.Check(limited, s.toStart(p, groups), definitions)
+	if len(f.Problems)+len(hosts.Problems) == 0 {
+		f.Warnings = append(f.Warnings, hosts.Warnings...)
+		hosts = s.trials.check(limited, s.hypervisors, s.standbyFiles(p, definitions, disks))
+	}
 	return api.Readiness{Checked: s.proc.Clock.Now(), Cause: fmt.Sprintf("%.*s", causeMax, cmp.Or(f.Cause, hosts.Cause)),
 		Problems: bounded(f.Problems, hosts.Problems), Warnings: bounded(f.Warnings, hosts.Warnings)}, ctx.Err()
 }

@@ -39,6 +39,7 @@ type Machines interface {
 type hypervisorChecker interface {
 	Check(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) api.Readiness
 	CheckNetworks(ctx context.Context, plan api.RecoveryPlan, definitions map[string]api.MachineDefinition) (problems []string)
+	CheckFiles(ctx context.Context, files []planrun.StandbyFile) api.Readiness
 	NotRunning(ctx context.Context, run api.Run) (groupIDs []string)
 }
 
@@ -58,6 +59,7 @@ type Service struct {
 	MissingRule func(group, volume ident.UUID, machine bool) string
 
 	setting sync.Mutex // serializes SetPlan, which compares a plan with the others
+	trials  fileTrials
 	workers workerSet
 	wake    chan struct{} // makes the loop look at the runs at once
 }

@@ -180,10 +180,16 @@ func (d *Daemon) Connect(t testing.TB) *virt.Conn {
 }
 
 // Virsh runs virsh against the daemon and returns its output without surrounding white space. The test fails if virsh does.
+// A list of domains is repeated while it has the short-lived domain of a readiness check, which a node may start at any time.
 func (d *Daemon) Virsh(t testing.TB, args ...string) string {
 	t.Helper()
-	out, err := d.TryVirsh(args...)
-	must(t, err)
+	var out string
+	testenv.Until(t, "the readiness check has removed its domain", func() bool {
+		var err error
+		out, err = d.TryVirsh(args...)
+		must(t, err)
+		return args[0] != "list" || !strings.Contains(out, "-readiness")
+	})
 	return out
 }
 
