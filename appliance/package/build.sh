@@ -9,6 +9,11 @@ set -euo pipefail
 umask 022
 export LC_ALL=C TZ=UTC SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-1767225600}
 binary=$(realpath "$1") out=$(realpath -m "$2") version=$3
+# The field e_machine of the ELF header is 62 for x86-64.
+if [[ $(od -An -j18 -N2 -tx1 "$binary") != " 3e 00" ]]; then
+	echo "$1 is not a program for x86-64, the only architecture that Weir supports. Build the package on such a computer." >&2
+	exit 1
+fi
 here=$(dirname "$(realpath "$0")")
 top=$here/../.. maintainer=${MAINTAINER:-The Weir authors <nobody@weir.invalid>}
 tree=$(mktemp -d "${TMPDIR:-/tmp}/weir-deb.XXXXXX")

@@ -23,9 +23,10 @@ import (
 const (
 	libvirtGroup = "libvirt"
 
-	// libvirt includes both files in the profile of every VM, which it loads again when a backup begins.
+	// libvirt includes these files in the profile of every VM, which it loads again when a backup begins.
 	appArmorProfile = "/etc/apparmor.d/abstractions/libvirt-qemu"
 	appArmorLocal   = "/etc/apparmor.d/local/abstractions/libvirt-qemu"
+	appArmorDropIn  = "/etc/apparmor.d/abstractions/libvirt-qemu.d/weir"
 )
 
 // planner compares the computer with the wanted state, and collects the changes.
@@ -143,18 +144,28 @@ func (p *planner) allowSockets() error {
 	if selinux.Enabled() {
 		return p.labelSockets()
 	}
-	if _, err := os.Stat(appArmorProfile); err != nil {
+	profile, err := os.ReadFile(appArmorProfile)
+	if err != nil {
 		return nil
 	}
-	text, err := os.ReadFile(appArmorLocal)
+	path := rulesFile(string(profile))
+	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	if wanted := withRules(string(text), p.sockets); wanted != string(text) {
-		p.add(func(context.Context) error { return service.WriteFile(appArmorLocal, 0o644, []byte(wanted)) },
-			"Allow QEMU to use %s, in %s.", strings.Join(p.sockets, " and "), appArmorLocal)
+		p.add(func(context.Context) error { return service.WriteFile(path, 0o644, []byte(wanted)) },
+			"Allow QEMU to use %s, in %s.", strings.Join(p.sockets, " and "), path)
 	}
 	return nil
+}
+
+// rulesFile returns the file for additions to libvirt's profile. Debian 13 has deprecated the local file in favour of a directory.
+func rulesFile(profile string) string {
+	if strings.Contains(profile, "include if exists <abstractions/libvirt-qemu.d>") {
+		return appArmorDropIn
+	}
+	return appArmorLocal
 }
 
 // withRules appends the missing rules to an AppArmor profile. The package's postrm recognizes them by their comment.
