@@ -60,6 +60,7 @@ func TestSettingsAreKeptOrReported(t *testing.T) {
 		"no keys":         {domainWith("<loader secure='yes' type='pflash'/><nvram template='/a/OVMF_VARS.fd'/>", "", ""), "firmware: uefi\n"},
 		"only keys":       {domainWith("<loader type='pflash'/><firmware><feature name='enrolled-keys' enabled='yes'/></firmware>", "", ""), "uefi-secure"},
 		"LUN":             {domainWith("", "", "<disk device='lun'><target dev='sda'/></disk>"), "lacks the SCSI passthrough"},
+		"varstore":        {domainWith("<varstore/>", "", ""), "lacks the UEFI variables"},
 		"ACPI table":      {domainWith("<acpi/>", "", ""), "lacks the setting <acpi> of <os>"},
 		"virtual port":    {domainWith("", "", interfaceWith("<virtualport/>")), "lacks the setting <virtualport>"},
 		"NUMA cells":      {"<domain><cpu><numa><cell memory='1048576'/><cell memory='2' unit='GiB'/></numa></cpu></domain>", "memory: 3GiB"},

@@ -143,7 +143,10 @@ func (b *builder) libvirtBoot(os *element) {
 	if kernel := os.find("kernel"); kernel != nil {
 		b.drop(kernel.line, "the kernel that the hypervisor loads; the machine needs a boot loader on its disk")
 	}
-	b.dropOthers(os, "<os>", "type firmware loader nvram boot bootmenu bios kernel initrd cmdline")
+	if store := os.find("varstore"); store != nil {
+		b.drop(store.line, `the UEFI variables in <varstore>; the firmware will start \EFI\BOOT\BOOTX64.EFI`)
+	}
+	b.dropOthers(os, "<os>", "type firmware loader nvram varstore boot bootmenu bios kernel initrd cmdline")
 	board := os.find("type").attr("machine")
 	d.Chipset, b.lines["chipset"] = api.ChipsetI440FX, board.line
 	if strings.Contains(board.text, "q35") {

@@ -42,8 +42,11 @@ func Resources(domain *virt.Node) (lines []string) {
 		}
 	}
 	visit := func(path string, x *virt.Node) {
-		if inside, known := harmless[path]; !known || !isHarmless(x, inside) {
-			lines = append(lines, printable(x.String()))
+		if inside, known := harmless[path]; known && isHarmless(x, inside) {
+			return
+		}
+		if line := printable(x.String()); !defaultPart.MatchString(line) {
+			lines = append(lines, line)
 		}
 	}
 	for _, x := range domain.Elements() {

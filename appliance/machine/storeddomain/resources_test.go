@@ -46,6 +46,26 @@ func TestEveryResourceIsListed(t *testing.T) {
 	}
 }
 
+func TestDefaultsOfVirtInstallAreNotListed(t *testing.T) {
+	for _, x := range []struct{ place, element, old, changed string }{
+		{"TOP", `<metadata> <libosinfo:libosinfo xmlns:libosinfo="http://libosinfo.org/xmlns/libvirt/domain/1.0">
+<libosinfo:os id="http://debian.org/debian/11"/> </libosinfo:libosinfo> </metadata>`, "</metadata>", "<hook/></metadata>"},
+		{"DEVICE", `<emulator>/usr/bin/qemu-system-x86_64</emulator>`, "_64", "_64/../sh"},
+		{"DEVICE", `<rng model='virtio'><backend model='random'>/dev/urandom</backend><address type='pci' bus='0x06'/></rng>`, "urandom", "sda"},
+		{"DEVICE", `<graphics type='spice' autoport='yes'><listen type='address'/><image compression='off'/></graphics>`, "'address'", "'network'"},
+		{"DEVICE", `<graphics type='vnc' port='-1' autoport='yes'><listen type='address'/></graphics>`, "'yes'", "'yes' listen='::'"},
+		{"DEVICE", `<disk type='file' device='cdrom'><driver name='qemu' type='raw'/><target dev='sda' bus='sata'/><readonly/></disk>`,
+			"<target", "<source file='a'/><target"},
+	} {
+		if got := Resources(stored(t, x.place, x.element)); got != nil {
+			t.Errorf("a default is listed: %q", got)
+		}
+		if changed := strings.Replace(x.element, x.old, x.changed, 1); len(Resources(stored(t, x.place, changed))) != 1 {
+			t.Errorf("%s is not listed", changed)
+		}
+	}
+}
+
 func TestUnpackRefusesOtherContent(t *testing.T) {
 	large := stored(t, "TOP", "")
 	large.Find("title").SetContent(strings.Repeat("x", textBytesMax))
