@@ -108,11 +108,12 @@ test-full: next-clients ## run the linters and every test at full length; contin
 	$(MAKE) vet analyze
 	$(RUNNER) -full -resume
 
-test-vm: build next-clients image ## test dm-multipath, power failures, the appliance in VMs, and the package on a minimal Debian
+test-vm: build next-clients image ## test dm-multipath, power failures, the appliance in VMs, the package on a minimal Debian, and KVM
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 240m ./tests/system \
 		-run 'Multipath|PowerLoss|HostGoesOn|RestartsUnderLoad|Appliance|DebianPackage|NextSuiteOverISCSI|ProtectServerUnderFaults' \
 		-vm -each-scsi-test -power-rounds=$(POWER_ROUNDS) -goes-on-rounds=$(HOST_ROUNDS) -restarts=$(RESTARTS)
 	WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 120m ./tests/image -image=$(abspath $(IMAGE))
+	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 70m ./tests/packaged -run UnderKVM -kvm
 
 bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the link; needs root
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \

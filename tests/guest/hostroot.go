@@ -12,10 +12,22 @@ import (
 //go:embed hostroot.sh
 var hostRootScript string
 
-// HostRoot returns the root directory of a Debian libvirt host, which the caller must not change. It installs one in cache if there
+//go:embed kvmroot.sh
+var kvmRootScript string
+
+// HostRoot returns the root directory of a Debian 12 libvirt host, which the caller must not change. It installs one in cache if there
 // is none yet, which needs root and mmdebstrap.
 func HostRoot(ctx context.Context, cache string) (string, error) {
-	sum := sha256.Sum256([]byte(hostRootScript))
+	return installRoot(ctx, cache, hostRootScript)
+}
+
+// KVMHostRoot is like HostRoot, for a Debian 13 with its own kernel.
+func KVMHostRoot(ctx context.Context, cache string) (string, error) {
+	return installRoot(ctx, cache, kvmRootScript)
+}
+
+func installRoot(ctx context.Context, cache, script string) (string, error) {
+	sum := sha256.Sum256([]byte(script))
 	dir := filepath.Join(cache, fmt.Sprintf("host-%x", sum[:8]))
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
@@ -34,7 +46,7 @@ func HostRoot(ctx context.Context, cache string) (string, error) {
 	}
 	defer os.RemoveAll(work)
 	// The namespace keeps the installer's mounts of /dev and /sys out of reach of RemoveAll.
-	if _, err := run(ctx, work, "unshare", "--mount", "sh", "-euc", hostRootScript); err != nil {
+	if _, err := run(ctx, work, "unshare", "--mount", "sh", "-euc", script); err != nil {
 		return "", err
 	}
 	return dir, os.Rename(filepath.Join(work, "root"), dir)

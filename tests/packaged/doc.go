@@ -2,5 +2,5 @@
 // runs as its own user.
 //
 // Each host is a container with a fresh Debian 12, and can reach only the other host. AppArmor needs a kernel of its own, so one test
-// boots the same Debian in an emulated guest.
+// boots the same Debian in an emulated guest. Another has two emulated hosts with Debian 13, AppArmor and KVM.
 package packaged

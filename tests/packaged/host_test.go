@@ -42,17 +42,20 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T) *lab { return newLabOn(t, guest.HostRoot, 25*time.Minute) }
+
+// newLabOn returns a lab whose hosts have the root directory that install returns, and that ends after a time limit.
+func newLabOn(t *testing.T, install func(ctx context.Context, cache string) (string, error), limit time.Duration) *lab {
 	testenv.Need(t, "mmdebstrap", "dpkg-deb", "nsenter", "unshare", "ip")
 	testenv.NeedRoot(t, "run containers")
-	ctx, cancel := context.WithTimeout(context.Background(), 25*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	t.Cleanup(cancel)
 	root, err := harness.Root()
 	check(t, err)
 	l := &lab{t: t, ctx: ctx, cache: filepath.Join(root, "build", "guest"), share: t.TempDir()}
 	l.binary, err = harness.Build(ctx)
 	check(t, err)
-	l.during("installing Debian", func() { l.base, err = guest.HostRoot(ctx, l.cache) })
+	l.during("installing Debian", func() { l.base, err = install(ctx, l.cache) })
 	check(t, err)
 	_, err = harness.Run(ctx, "env", "COMPRESSION=none", filepath.Join(root, "appliance/package/build.sh"), l.binary, l.share, "1")
 	check(t, err)
@@ -78,9 +81,13 @@ func (l *lab) during(what string, step func()) {
 	step()
 }
 
-// inCopy returns a command that runs a script of testdata in a copy of the root directory. It must get its own mount namespace.
-func (l *lab) inCopy(name, dir, script string) *exec.Cmd {
-	cmd := exec.CommandContext(l.ctx, "sh", "-euc", "umask 022; mount --make-rprivate /\n"+l.file("overlay.sh")+l.file(script))
+// inCopy returns a command that runs scripts of testdata in a copy of the root directory. It must get its own mount namespace.
+func (l *lab) inCopy(name, dir string, scripts ...string) *exec.Cmd {
+	text := "umask 022; mount --make-rprivate /\n" + l.file("overlay.sh")
+	for _, script := range scripts {
+		text += l.file(script)
+	}
+	cmd := exec.CommandContext(l.ctx, "sh", "-euc", text)
 	cmd.Env = append(os.Environ(), "name="+name, "dir="+dir, "base="+l.base, "share="+l.share)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL, Setsid: true}
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
@@ -93,12 +100,14 @@ func (l *lab) file(name string) string {
 	return string(text)
 }
 
-// host is a running container.
+// host is a running container or emulated computer.
 type host struct {
 	*lab
 	name  string
 	pid   string
 	enter []string // runs a program as root of the container
+
+	serial *serialShell // replaces pid and enter for an emulated computer
 }
 
 // startHost boots a container, and installs the package.
@@ -164,6 +173,9 @@ func connect(a, b *host, addressA, addressB string) {
 }
 
 func (h *host) try(script string) (string, error) {
+	if h.serial != nil {
+		return h.serial.run(script)
+	}
 	words := slices.Concat(h.enter, []string{"bash", "-eo", "pipefail", "-c", script})
 	out, err := exec.CommandContext(h.ctx, words[0], words[1:]...).CombinedOutput()
 	return string(out), err

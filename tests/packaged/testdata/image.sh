@@ -16,4 +16,4 @@ done
 printf 'Optimize=%s\n' no-expr-simplify no-minimize no-diff-encode compress-fast >>etc/apparmor/parser.conf
 chroot . dpkg -i /mnt/weir_1_amd64.deb
 rm mnt/*.deb
-mke2fs -q -t ext4 -O ^has_journal -E assume_storage_prezeroed=1 -d . "$dir/disk" 8G
+mke2fs -q -t ext4 -O ^has_journal -E assume_storage_prezeroed=1 -d . "$dir/disk" 40G
