@@ -19,7 +19,6 @@ func TestReadinessOpensFilesLikeTheStandbyDisks(t *testing.T) {
 	testenv.Need(t, "losetup", "mke2fs")
 	const largeSectors = `truncate -s 16M image; device=$(losetup -f --show -b 4096 image); trap 'losetup -d $device' EXIT
 mke2fs -q -t ext4 -b 4096 $device; mount $device standby`
-	n := newNode(t)
 	for _, x := range []struct{ name, mount, afterwards, problem, warning string }{
 		{name: "sectors of 4096 bytes", mount: largeSectors},
 		{name: "no direct I/O", mount: "mount -t ramfs none standby", problem: "O_DIRECT"},
@@ -37,7 +36,9 @@ mke2fs -q -t ext4 -b 4096 $device; mount $device standby`
 		t.Cleanup(func() { run("umount -l standby") })
 		run("cd standby; truncate -s 1M a; truncate -s 1049088 b; touch -d yesterday weir-readiness-1.trial; " + x.afterwards)
 		standby := filepath.Join(dir, "standby")
+		n := newNode(t) // libvirt sees only the file systems that were mounted before it started
 		got := n.engine.CheckFiles(t.Context(), []StandbyFile{{"kvm1", standby + "/a", 4096}, {"kvm1", standby + "/b", 512}})
+		n.expectDomains("--all")
 		says := func(texts []string, want string) bool {
 			return (want == "") == (texts == nil) && strings.Contains(fmt.Sprint(texts), want)
 		}
@@ -48,5 +49,4 @@ mke2fs -q -t ext4 -b 4096 $device; mount $device standby`
 			t.Errorf("%s: the directory has %v, %v", x.name, left, err)
 		}
 	}
-	n.expectDomains("--all")
 }
