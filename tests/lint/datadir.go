@@ -39,7 +39,7 @@ var directWriters = map[string][]string{
 		"appliance/machine/platform", "appliance/machine/selinux", "appliance/machine/virt/directory.go", "appliance/transfer/seed"},
 	"write only at a provider node": {
 		"appliance/internal/node", "appliance/internal/ops/failbacks/recycle.go", "appliance/internal/ops/failbacks/changeddisks.go",
-		"appliance/internal/ops/failover", "appliance/internal/ops/plans"},
+		"appliance/internal/ops/failover", "appliance/internal/ops/plans", "appliance/recovery/hypervisor/trial.go"},
 	"write only in weir up, or before a gateway starts": {
 		"appliance/certs/enroll.go", "appliance/certs/files.go", "appliance/certs/issued.go", "appliance/backup", "appliance/image"},
 	"run in other commands": {
