@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,6 +72,7 @@ type loop struct {
 	failure  string // of the latest step
 	failed   string // the request for which that step ran
 	warnings []string
+	findings []string // the warnings of the latest sealed round
 	parked   api.ParkedPeriod
 	released string // the latest pause for which the machine was released; written only by the goroutine that runs the rounds
 }
@@ -290,6 +292,9 @@ func (l *loop) runRound(ctx context.Context, orders api.ProtectorOrders) error {
 		_ = l.Target.AbortRound(aborting, l.Machine, r.ID, api.RoundAbort{Reason: err.Error(), Difference: difference}) // otherwise the lease ends it
 		return err
 	}
+	l.mu.Lock()
+	l.findings = result.Warnings
+	l.mu.Unlock()
 	return l.Source.Sealed(ctx, r.ID)
 }
 
@@ -344,7 +349,7 @@ func (l *loop) report(ctx context.Context) {
 	var delay time.Duration
 	for answered := time.Now(); ctx.Err() == nil; {
 		l.mu.Lock()
-		in := api.ProtectorReport{Error: l.failure, Failed: l.failed, Warnings: l.warnings, Seen: l.orders.Version, Parked: l.parked}
+		in := api.ProtectorReport{Error: l.failure, Failed: l.failed, Warnings: slices.Concat(l.findings, l.warnings), Seen: l.orders.Version, Parked: l.parked}
 		if l.orders.Pause == l.released {
 			in.Paused = l.released
 		}

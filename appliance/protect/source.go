@@ -65,4 +65,6 @@ type Result struct {
 	Doubt       string    // why the machine may have newer data elsewhere, and what to do about it
 
 	Definition *api.MachineDefinition // at Moment; nil if it is unknown. Its volumes are named by api.MachineVolume.
+
+	Warnings []string // like those of Machine, for problems that this round has found
 }

@@ -238,7 +238,7 @@ func (v *libvirtVM) monitor(ctx context.Context, command string, args qmp.Args, 
 
 func (v *libvirtVM) agent(ctx context.Context, command string, result any) error {
 	return v.passThrough(ctx, qmp.Command{Name: command}, result, func(l *libvirt.Libvirt, request string) (string, error) {
-		reply, err := l.QEMUDomainAgentCommand(v.domain, request, int32(agentTimeout.Seconds()), 0)
+		reply, err := l.QEMUDomainAgentCommand(v.domain, request, int32(agentTimeoutOf(command).Seconds()), 0)
 		return strings.Join(reply, ""), err
 	})
 }

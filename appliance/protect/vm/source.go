@@ -122,7 +122,7 @@ func (s *Source) locate(ctx context.Context) (inventory, error) {
 
 // Describe implements protect.Source. It first removes what an interrupted round has left behind.
 func (s *Source) Describe(ctx context.Context) (protect.Machine, error) {
-	warnings := slices.Clone(s.warnings)
+	var warnings []string
 	if err := s.Tidy(ctx); errors.Is(err, errFrozen) {
 		warnings = append(warnings, err.Error())
 	} else if err != nil {
@@ -219,6 +219,7 @@ func (s *Source) Copy(ctx context.Context, r *protect.Round) (result protect.Res
 	} else {
 		s.identities.addTo(result.Definition, s.machine, inv)
 	}
+	result.Warnings = s.warnings
 	return result, recordDomain(s.files, s.dir, s.described.domain)
 }
 

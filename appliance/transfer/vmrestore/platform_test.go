@@ -113,7 +113,7 @@ func restoreDeletedDomain(r *rig) {
 		lists := func(text string) bool {
 			return slices.ContainsFunc(plan.Notes, func(note string) bool { return strings.Contains(note, text) })
 		}
-		if foreign := own != p.Domain; lists(log) != foreign || (plan.Confirmation != "") != foreign || lists("<emulator>") != (own == "") {
+		if foreign := own != p.Domain; lists(log) != foreign || (plan.Confirmation != "") != foreign || lists("<disk ") != (own == "") {
 			r.t.Fatalf("%+v", plan)
 		} else if foreign { // Confirmed is still that of the previous plan
 			if _, err := Sync(ctx, r.target, p, Options{}); err == nil || !strings.Contains(err.Error(), "not confirmed") {
