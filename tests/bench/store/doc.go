@@ -10,5 +10,11 @@
 //
 //	go run ./tests/bench/store $(sudo tests/bench/store/machines.sh DIR)
 //
+// These measure what the points after the first add, and the time to read the newest and the oldest. To compare with an earlier
+// release, copy this directory into its tree.
+//
+//	go run ./tests/bench/store -edits-mib 32
+//	go run ./tests/bench/store -history $(sudo tests/bench/store/database.sh DIR 100000 250)
+//
 // rates.sh compares the rates of two builds.
 package main

@@ -17,6 +17,12 @@ import (
 	"github.com/weirstor/weir/intercept/leaf"
 )
 
+var (
+	history   = flag.String("history", "", "measure only the history of this MACHINE")
+	editsMiB  = flag.Int("edits-mib", 0, "measure only the history of 32,760 small edits in a volume of this size")
+	withPeers = flag.Bool("peers", true, "store a history with restic and borg too")
+)
+
 func main() {
 	copyMiB := flag.Int("copy-mib", 16, "size of each of the four copies")
 	flag.Parse()
@@ -34,6 +40,16 @@ func run(ctx context.Context, copyMiB int, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if *history != "" {
+		return measureHistory(ctx, dir, strings.Split(*history, ","), *withPeers)
+	}
+	if *editsMiB > 0 {
+		paths, err := writeEditedImages(dir, *editsMiB)
+		if err != nil {
+			return err
+		}
+		return measureHistory(ctx, dir, paths, *withPeers)
+	}
 	one, copies := make([]byte, copyMiB<<20+leaf.BlockSize), filepath.Join(dir, "copies.img")
 	rand.Read(one[leaf.BlockSize:]) // the gap gives each copy another position in its slots
 	if err := os.WriteFile(copies, slices.Repeat(one, 4), 0o600); err != nil {
@@ -63,29 +79,41 @@ func measure(ctx context.Context, dir, name string, machines [][]string) error {
 	if err != nil {
 		return err
 	}
-	commands := [][]string{{"restic", "init", "--repository-version=2"}, {"borg", "init", "--encryption=none"}}
-	for i, image := range slices.Concat(machines...) {
+	images := slices.Concat(machines...)
+	peers, err := backUp(ctx, dir, images, 0, len(images))
+	if err != nil {
+		return err
+	}
+	fmt.Printf("| %s |", name)
+	for _, bytes := range []int64{w.content, w.first, w.idle, w.index, peers.restic, peers.borg} {
+		fmt.Printf(" %.2f |", float64(bytes)/(1<<20))
+	}
+	fmt.Printf(" %.2f |\n", float64(w.idle+w.index)/float64(min(peers.restic, peers.borg)))
+	return nil
+}
+
+type peerSizes struct{ restic, borg int64 }
+
+// backUp adds images[from:to] to the peers' repositories, and returns their sizes in bytes.
+func backUp(ctx context.Context, dir string, images []string, from, to int) (peerSizes, error) {
+	var commands [][]string
+	if from == 0 {
+		commands = [][]string{{"restic", "init", "--repository-version=2"}, {"borg", "init", "--encryption=none"}}
+	}
+	for i, image := range images[from:to] {
 		commands = append(commands, []string{"restic", "--no-cache", "backup", image},
-			[]string{"borg", "create", "--compression=zstd", fmt.Sprint("::", i), image})
+			[]string{"borg", "create", "--compression=zstd", fmt.Sprint("::", from+i), image})
 	}
 	for _, argv := range commands {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 		cmd.Env = append(os.Environ(), "RESTIC_REPOSITORY="+dir+"/restic", "RESTIC_PASSWORD=bench", "BORG_REPO="+dir+"/borg", "BORG_BASE_DIR="+dir)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+			return peerSizes{}, fmt.Errorf("%s: %w\n%s", cmd, err, out)
 		}
 	}
 	restic, resticErr := treeBytes(dir + "/restic")
 	borg, borgErr := treeBytes(dir + "/borg")
-	if err := errors.Join(resticErr, borgErr); err != nil {
-		return err
-	}
-	fmt.Printf("| %s |", name)
-	for _, bytes := range []int64{w.content, w.first, w.idle, w.index, restic, borg} {
-		fmt.Printf(" %.2f |", float64(bytes)/(1<<20))
-	}
-	fmt.Printf(" %.2f |\n", float64(w.idle+w.index)/float64(min(restic, borg)))
-	return nil
+	return peerSizes{restic, borg}, errors.Join(resticErr, borgErr)
 }
 
 func treeBytes(dir string) (bytes int64, err error) {

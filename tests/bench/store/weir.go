@@ -61,18 +61,25 @@ func (n *node) with(coldAfter time.Duration, f func(*replica.Set) error) error {
 	return errors.Join(f(set), set.Close())
 }
 
-func measureWeir(ctx context.Context, dir string, machines [][]string) (s sizes, err error) {
+// never is an age that no pack reaches.
+const never = 1000 * time.Hour
+
+// newNode returns a node whose wire packs must be closed.
+func newNode(dir string) (*node, error) {
 	wire, err := packs.Open(dir+"/packs", packs.Options{})
+	opt := replica.Options{Dir: dir + "/replica", Packs: wire, Domain: func(ident.GroupID) string { return "cluster" }}
+	return &node{opt: opt, images: map[ident.Point]image{}}, err
+}
+
+func measureWeir(ctx context.Context, dir string, machines [][]string) (s sizes, err error) {
+	n, err := newNode(dir)
 	if err != nil {
 		return s, err
 	}
-	defer func() { err = errors.Join(err, wire.Close()) }()
-	n := &node{images: map[ident.Point]image{},
-		opt: replica.Options{Dir: dir + "/replica", Packs: wire, Domain: func(ident.GroupID) string { return "cluster" }}}
-	const never = 1000 * time.Hour
+	defer func() { err = errors.Join(err, n.opt.Packs.Close()) }()
 	err = n.with(never, func(set *replica.Set) (err error) {
 		for _, paths := range machines {
-			err = errors.Join(err, n.ingest(ctx, set, paths))
+			err = errors.Join(err, n.newGroup().ingest(ctx, set, paths))
 		}
 		s.content, s.first = set.Usage().BlocksLive*leaf.BlockSize, set.Usage().PackBytes
 		return errors.Join(err, timed("reading at first", func() error { return n.compare(set) }))
@@ -92,31 +99,43 @@ func measureWeir(ctx context.Context, dir string, machines [][]string) (s sizes,
 	return s, err
 }
 
-// ingest stores the images as the points of a new group, in bulk packs like a first sync on a fast link.
-func (n *node) ingest(ctx context.Context, set *replica.Set, paths []string) error {
-	group, timeline := ident.GroupID{UUID: ident.NewUUID()}, ident.Timeline{UUID: ident.NewUUID()}
-	change := codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.NewUUID()}, New: image{}}
+// group is the source of one volume's points.
+type group struct {
+	node     *node
+	id       ident.GroupID
+	timeline ident.Timeline
+	change   codec.VolumeChange
+	head     ident.Point
+}
+
+func (n *node) newGroup() *group {
+	return &group{node: n, id: ident.GroupID{UUID: ident.NewUUID()}, timeline: ident.Timeline{UUID: ident.NewUUID()},
+		change: codec.VolumeChange{Volume: ident.VolumeID{UUID: ident.NewUUID()}, New: image{}}}
+}
+
+// ingest stores the images as further points, in bulk packs like a first sync on a fast link.
+func (g *group) ingest(ctx context.Context, set *replica.Set, paths []string) error {
+	n, change := g.node, &g.change
 	encoder := codec.NewEncoder(codec.Options{AlwaysBulk: true, IndexBytes: -1})
-	var head ident.Point
-	for i, path := range paths {
+	for _, path := range paths {
 		info, err := os.Stat(path)
 		if err != nil {
 			return err
 		}
 		change.Size, change.Old, change.New = info.Size(), change.New, image{path}
 		change.Extents = []codec.Extent{{Len: info.Size(), Tag: classify.MakeTag(classify.LargeData, classify.Unknown, true)}}
-		sum, err := encoder.Encode(ctx, []codec.VolumeChange{change}, func(p pack.Pack) error { return n.opt.Packs.Put(group, p.ID, p.Bytes) })
+		sum, err := encoder.Encode(ctx, []codec.VolumeChange{*change}, func(p pack.Pack) error { return n.opt.Packs.Put(g.id, p.ID, p.Bytes) })
 		if err != nil {
 			return err
 		}
 		encoder.Accept()
 		change.State = sum.Volumes[0].State
-		c := &chain.Commit{Group: group, Timeline: timeline, Previous: head, First: head.End + 1, End: head.End + 1, Packs: sum.Packs,
+		c := &chain.Commit{Group: g.id, Timeline: g.timeline, Previous: g.head, First: g.head.End + 1, End: g.head.End + 1, Packs: sum.Packs,
 			Volumes: []chain.VolumeState{{Volume: change.Volume, Name: "disk", Size: change.Size, BlockSize: 512, State: change.State}}}
-		head = c.Point()
-		n.images[head] = image{path}
-		set.Advance(replica.Entry{Number: uint64(i + 1), Commit: c})
-		if err := set.WaitApplied(ctx, head); err != nil {
+		g.head = c.Point()
+		n.images[g.head] = image{path}
+		set.Advance(replica.Entry{Number: uint64(c.End), Commit: c})
+		if err := set.WaitApplied(ctx, g.head); err != nil {
 			return err
 		}
 	}
@@ -166,11 +185,11 @@ func timed(what string, f func() error) error {
 	return errors.Join(err, resetErr, readErr, scanErr)
 }
 
-// awaitIdle waits until the process has used almost no processor time for five seconds.
+// awaitIdle waits until the process has used almost no processor time for six seconds, which is longer than any pause of the store.
 func awaitIdle(ctx context.Context) error {
 	for {
 		before := processorTime()
-		if err := backoff.Sleep(ctx, 5*time.Second); err != nil || processorTime()-before < 25*time.Millisecond {
+		if err := backoff.Sleep(ctx, 6*time.Second); err != nil || processorTime()-before < 25*time.Millisecond {
 			return err
 		}
 	}
