@@ -23,11 +23,13 @@ import (
 	"github.com/weirstor/weir/raftstore/meta"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 	"github.com/weirstor/weir/raftstore/replica"
+	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sharedStore is a lone node n1 with snapshots of two groups that share blocks. It has no standby disk that could repair them.
+// sharedStore is a lone node n1 with snapshots of two groups that share blocks, and later edit them. It has no standby disk
+// that could repair them.
 type sharedStore struct {
 	t         *testing.T
 	c         *testCluster
@@ -35,6 +37,7 @@ type sharedStore struct {
 	gateways  []*borrowingGateway
 	snapshots []writtenSnapshot
 	destroyed []byte // the former bytes of the damaged frames; random blocks are stored uncompressed
+	hitDeltas bool   // the damaged pack has deltas
 }
 
 type writtenSnapshot struct {
@@ -46,8 +49,53 @@ type writtenSnapshot struct {
 
 const sharedBytes = 128 << 10
 
+// The third snapshots have an edit in each of the shared blocks in this range.
+const (
+	editsFrom = 16 << 10
+	editsTo   = 80 << 10
+)
+
+// deltaPack is the kind of a pack with deltas.
+const deltaPack = "deltas"
+
+func hasDeltas(name string, content []byte) bool {
+	frame, _ := pack.ParseFrame(content[min(len(content), pack.HeaderBytes):], pack.HeaderBytes)
+	head, err := storepack.ParseHead(frame.Payload)
+	return strings.HasSuffix(name, ".pack") && err == nil && head.HasDeltas()
+}
+
+// awaitDeltas restarts n1, so that its open pack can become cold, and waits until it has stored deltas.
+func (c *testCluster) awaitDeltas() {
+	c.stop("n1")
+	opt := c.options("n1")
+	opt.coldAfter = 50 * time.Millisecond
+	c.openWith("n1", opt)
+	testenv.Until(c.t, "the edits are stored as deltas", func() bool {
+		names, _ := filepath.Glob(filepath.Join(c.dir, "n1", "replica", "store", "*.pack"))
+		return slices.ContainsFunc(names, func(name string) bool {
+			content, _ := os.ReadFile(name) // it may just have been deleted
+			return hasDeltas(name, content)
+		})
+	})
+}
+
+// mayBeLost reports whether the damage has hit a block with this content, its delta or its base.
+func (s *sharedStore) mayBeLost(w writtenSnapshot, off int64) bool {
+	block := w.content[off:][:leaf.BlockSize]
+	if edited := w.name == "third" && off >= editsFrom && off < editsTo; edited {
+		return s.hitDeltas || bytes.Contains(s.destroyed, block[512:])
+	}
+	return !leaf.IsZero(block) && bytes.Contains(s.destroyed, block)
+}
+
 // newSharedStore returns the store with its node stopped.
 func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
+	s := startSharedStore(t, withBucket)
+	s.c.stop("n1")
+	return s
+}
+
+func startSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	s := &sharedStore{t: t, c: newTestCluster(t)}
 	s.c.real = true
 	if withBucket {
@@ -76,10 +124,12 @@ func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
 		s.snapshot(g, "second")
 		g.Write(make([]byte, 8<<10), 0)
 		g.Write(noise(uint64(5+i), 8<<10), 100<<10)
+		for off := int64(editsFrom); off < editsTo; off += leaf.BlockSize {
+			g.Write(noise(uint64(off)+uint64(i), 512), off)
+		}
 		s.snapshot(g, "third")
 	}
 	s.settle()
-	s.c.stop("n1")
 	return s
 }
 
@@ -156,7 +206,9 @@ func (s *sharedStore) files() damagetest.Files {
 func (s *sharedStore) damage(part string, how damagetest.Damage, shared bool, rng *rand.Rand, sectors *badSectors) {
 	files := s.files()
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool {
-		if s.mem == nil {
+		if hasDeltas(name, files[name]) {
+			name = deltaPack
+		} else if s.mem == nil {
 			name = damagetest.KindOf(filepath.Base(name))
 		}
 		return !strings.Contains(name, part)
@@ -169,6 +221,7 @@ func (s *sharedStore) damage(part string, how damagetest.Damage, shared bool, rn
 		name = names[i]
 	}
 	content, path := files[name], name
+	s.hitDeltas = part == deltaPack
 	if s.mem != nil {
 		path = filepath.Join(s.t.TempDir(), "object")
 		s.must(os.WriteFile(path, content, 0o600))
@@ -218,7 +271,7 @@ func (s *sharedStore) check(node string, result *Rebuilt) (lost int) {
 			case err == nil && bytes.Equal(block, want):
 			case err == nil:
 				s.t.Fatalf("wrong data at %d of snapshot %s", off, w.name)
-			case leaf.IsZero(want) || !bytes.Contains(s.destroyed, want):
+			case !s.mayBeLost(w, off):
 				s.t.Fatalf("an undamaged block of snapshot %s is lost: %v", w.name, err)
 			case !slices.ContainsFunc(report.Damages, covers):
 				s.t.Fatalf("the scrub does not list a lost block of snapshot %s: %v", w.name, err)
@@ -300,11 +353,12 @@ func recoveryJobs() (jobs []recoveryJob) {
 			{false, "linked.pack", damagetest.Flip, stepRecover},
 			{true, "/packs/", damagetest.Delete, stepRecoverPacks},
 			{false, "N.pack", damagetest.Truncate, stepRebuild},
+			{false, deltaPack, damagetest.Flip, stepSwitch},
 		}
 	}
 	for _, step := range []string{stepRecover, stepRecoverPacks, stepRebuild, stepJoin, stepSwitch} {
 		for _, how := range []damagetest.Damage{damagetest.Flip, damagetest.Zero, damagetest.Truncate, damagetest.Delete, damagetest.FailReads} {
-			for _, part := range []string{"N.pack", "linked.pack", ".refs", ".heads"} {
+			for _, part := range []string{"N.pack", "linked.pack", ".refs", ".heads", deltaPack} {
 				jobs = append(jobs, recoveryJob{false, part, how, step})
 			}
 			if step == stepSwitch || how == damagetest.FailReads {
@@ -334,7 +388,11 @@ func TestRecoveryDamageSweep(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%s/%s", j.step, strings.Trim(j.part, "/."), j.how), func(t *testing.T) {
 				outcome := damagetest.Failed
 				defer func() { counts.Add(outcome) }()
-				s := newSharedStore(t, j.withBucket)
+				s := startSharedStore(t, j.withBucket)
+				if !j.withBucket {
+					s.c.awaitDeltas()
+				}
+				s.c.stop("n1")
 				s.damage(j.part, j.how, (seed+uint64(i))%2 == 1, rand.New(rand.NewPCG(seed, uint64(i))), sectors)
 				node, result := s.follow(j.step)
 				if j.withBucket && (j.how == damagetest.Flip || j.how == damagetest.Zero) {

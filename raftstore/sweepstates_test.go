@@ -166,6 +166,28 @@ func TestBulkPackDamageSweep(t *testing.T) {
 	})
 }
 
+// TestDeltaDamageSweep damages the packs and the index of a node whose newest snapshot has deltas against a linked pack.
+//
+//weir:extra
+//weir:no-race
+func TestDeltaDamageSweep(t *testing.T) {
+	jobs := sweepJobs([]int{1, 3}, "store:linked.pack", "store:N.pack", "replica:index:")
+	runSweep(t, jobs, 8, func(t *testing.T, j sweepJob, seed uint64) *sweepCase {
+		s := newSweepCase(t, j.nodes, "refuse", seed)
+		s.c.start("n1")
+		for off := int64(sweepBulkAt); off < sweepVolumeBytes; off += 16 << 10 {
+			s.g.Write(noise(uint64(off), 512), off)
+		}
+		s.awaitDisk(s.snapshot("edited"))
+		s.c.awaitDeltas()
+		s.c.stop("n1")
+		s.onDisk = s.g.Content()
+		s.runJob(j)
+		s.checkRepairs()
+		return s
+	})
+}
+
 // TestEncryptedBucketDamageSweep damages the files of a real S3 server in which a lone node keeps its encrypted packs, keys and manifests.
 //
 //weir:extra

@@ -21,8 +21,9 @@ const (
 	versionLoose      = 2 // frames of storepack.TypeLoose
 	versionLinked     = 3 // linked packs
 	versionReferences = 4 // entries that point to frames which do not name them
+	versionDeltas     = 5 // blocks that are stored as deltas
 
-	FormatVersion = versionReferences // the newest version that this build reads
+	FormatVersion = versionDeltas // the newest version that this build reads
 )
 
 // ErrNoPoint means that a point is not in the index.

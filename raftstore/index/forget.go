@@ -23,7 +23,7 @@ type entryRemover struct {
 	batch writeBatch
 	usage usageDelta
 	count int
-	size  sizeDelta
+	size  sizeChanges
 	a     neighbourhood
 }
 
@@ -76,14 +76,16 @@ func (e *entryRemover) forgetEntry(volume uint32, slot, number, floor uint64) er
 		return nil
 	}
 	for i := range e.a.entry {
-		at, older, newer := e.a.entry[i].Loc, e.a.older[i].Loc, e.a.newer[i].Loc
-		if at != (Loc{}) && at != older && at != newer {
-			e.usage.removeBlock(at.Pack)
-			e.size.dead++
-		}
-		if older != (Loc{}) && older == newer && at != older { // the block had returned: its two spans merge
-			e.usage.removeBlock(older.Pack)
-			e.size.dead++
+		for form, at := range e.a.entry[i].Locs() {
+			older, newer := e.a.older[i].Locs()[form], e.a.newer[i].Locs()[form]
+			if at != (Loc{}) && at != older && at != newer {
+				e.usage.removeBlock(at.Pack)
+				e.size[form].dead++
+			}
+			if older != (Loc{}) && older == newer && at != older { // the block had returned: its two spans merge
+				e.usage.removeBlock(older.Pack)
+				e.size[form].dead++
+			}
 		}
 	}
 	if e.d.Digests.used.Load() {
@@ -146,7 +148,7 @@ func (e *entryRemover) commit() error {
 	e.d.Packs.apply(e.usage)
 	clear(e.usage)
 	e.d.Sizes.apply(e.group, e.size)
-	e.size = sizeDelta{}
+	e.size = sizeChanges{}
 	return nil
 }
 

@@ -1,10 +1,13 @@
 package index
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
 // Entry is the state of a slot from point Number until the next Entry.
@@ -48,25 +51,51 @@ func (m *Mover) Entries(volume uint32, slot uint64) ([]Entry, error) {
 	return m.entries, m.r.failed()
 }
 
-// Move rewrites the block locations in all entries of a slot according to the map to. The new locations must already be
-// durable. Move may be called only once per slot.
+// Move rewrites the block locations in all entries of a slot according to the map to. The new locations must have whole
+// blocks, and must already be durable. Move may be called only once per slot.
 func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
+	return m.MoveWithDeltas(volume, slot, to, nil)
+}
+
+// DeltaLoc is the new location of a block that is stored as a delta.
+type DeltaLoc struct {
+	Loc  Loc
+	Base Loc // ignored if the block already is a delta, because its base may have moved meanwhile
+}
+
+// move gives b the new locations of its content and its base. A base never moves to a bucket, which has only whole blocks.
+func (b *Block) move(whole map[Loc]Loc, deltas map[Loc]DeltaLoc) {
+	if next, ok := whole[b.Loc]; ok {
+		b.Loc, b.Base = next, Loc{}
+	} else if next, ok := deltas[b.Loc]; ok {
+		b.Loc, b.Base = next.Loc, cmp.Or(b.Base, next.Base)
+	}
+	if next, ok := whole[b.Base]; ok && b.IsDelta() && !storepack.IsShared(next.Pack) {
+		b.Base = next
+	}
+}
+
+// MoveWithDeltas is like Move, and also moves blocks to deltas. None of those blocks may be a base.
+func (m *Mover) MoveWithDeltas(volume uint32, slot uint64, whole map[Loc]Loc, deltas map[Loc]DeltaLoc) error {
 	entries, err := m.Entries(volume, slot)
 	if err != nil {
 		return err
 	}
-	var newer, newerNow Slot // the next newer entry, before and after the move
-	for k := range entries {
+	var older, olderNow Slot // the next older entry, before and after the move
+	for k := len(entries) - 1; k >= 0; k-- {
 		e := &entries[k]
-		was, changed := e.Slot, false
+		was := e.Slot
 		for i := range e.Slot {
-			if next, ok := to[was[i].Loc]; ok && was[i].Loc != (Loc{}) {
-				e.Slot[i].Loc, changed = next, true
+			if was[i].Loc == (Loc{}) {
+				continue
 			}
-			m.recount(was[i].Loc, newer[i].Loc, e.Slot[i].Loc, newerNow[i].Loc)
+			e.Slot[i].move(whole, deltas)
+			for form := range forms {
+				m.recount(was[i].Locs()[form], older[i].Locs()[form], e.Slot[i].Locs()[form], olderNow[i].Locs()[form])
+			}
 		}
-		newer, newerNow = was, e.Slot
-		if !changed {
+		older, olderNow = was, e.Slot
+		if e.Slot == was {
 			continue
 		}
 		if err := m.batch.Set(appendSlotKey(nil, volume, slot, e.Number), appendSlot(nil, &e.Slot), nil); err != nil {
@@ -77,9 +106,9 @@ func (m *Mover) Move(volume uint32, slot uint64, to map[Loc]Loc) error {
 }
 
 // recount updates the usage counts for a block of an entry that has moved from was to now. In a span of entries with
-// the same location, only the newest counts. Two spans merge when both move to the same location.
-func (m *Mover) recount(was, newerWas, now, newerNow Loc) {
-	before, after := was != (Loc{}) && was != newerWas, now != (Loc{}) && now != newerNow
+// the same location, only the oldest counts. Two spans merge when both move to the same location.
+func (m *Mover) recount(was, olderWas, now, olderNow Loc) {
+	before, after := was != (Loc{}) && was != olderWas, now != (Loc{}) && now != olderNow
 	if before && after && was == now {
 		return
 	}

@@ -19,7 +19,7 @@ type PointWriter struct {
 	number uint64
 	batch  writeBatch
 	usage  usageDelta
-	size   sizeDelta
+	size   sizeChanges
 	key    []byte // scratch
 	value  []byte // scratch
 
@@ -48,19 +48,23 @@ func (d *DB) Begin(g ident.GroupID, number uint64) (*PointWriter, error) {
 // PutSlot writes s as the slot's state at the new point. older is the slot at the previous point. own is the state that
 // this PointWriter has already flushed for the slot, or nil. PutSlot may be called only once per slot between two Flushes.
 func (k *PointWriter) PutSlot(volume uint32, slot uint64, older, own, s *Slot) error {
+	if own == nil {
+		own = &noSlot
+	}
 	for i := range s {
-		now, before := s[i].Loc, older[i].Loc
-		var mine Loc
-		if own != nil {
-			mine = own[i].Loc
+		if s[i] == older[i] && own == &noSlot {
+			continue
 		}
-		if now != (Loc{}) && now != before && now != mine {
-			k.usage.addBlock(now.Pack)
-			k.size.born++
-		}
-		if mine != (Loc{}) && mine != before && mine != now {
-			k.usage.removeBlock(mine.Pack)
-			k.size.dead++
+		for form, now := range s[i].Locs() {
+			before, mine := older[i].Locs()[form], own[i].Locs()[form]
+			if now != (Loc{}) && now != before && now != mine {
+				k.usage.addBlock(now.Pack)
+				k.size[form].born++
+			}
+			if mine != (Loc{}) && mine != before && mine != now {
+				k.usage.removeBlock(mine.Pack)
+				k.size[form].dead++
+			}
 		}
 	}
 	k.key = appendSlotKey(k.key[:0], volume, slot, k.number)
@@ -74,8 +78,8 @@ func (k *PointWriter) PutSlot(volume uint32, slot uint64, older, own, s *Slot) e
 
 // RecordWritten records how many of the blocks passed to PutSlot were newly written to store packs, and their size in bytes.
 func (k *PointWriter) RecordWritten(blocks, bytes int64) {
-	k.size.fresh += blocks
-	k.size.bytes += bytes
+	k.size[Whole].fresh += blocks
+	k.size[Whole].bytes += bytes
 }
 
 // Len returns the size in bytes of the entries added since the last Flush.
@@ -124,7 +128,7 @@ func (k *PointWriter) commit(o *pebble.WriteOptions) error {
 	k.d.Packs.apply(k.usage)
 	clear(k.usage)
 	k.d.Sizes.apply(k.group, k.size)
-	k.size = sizeDelta{}
+	k.size = sizeChanges{}
 	if err := k.batch.Close(); err != nil {
 		return fmt.Errorf("snapshot index: %w", err)
 	}

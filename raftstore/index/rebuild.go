@@ -86,12 +86,13 @@ type rebuild struct {
 
 // keyFrame is the type of the temporary keys for frames. The key holds the volume, slot, point number, rank, pack, frame
 // offset, the index of the first block in the frame, and the mask of the blocks. The value holds the frame's length, the masks, the index of
-// the first block with flagUnreadable, and the classes and leaves.
+// the first block with flagUnreadable, the leaf of a delta's base, and the classes and leaves.
 const keyFrame = 'x'
 
 const (
-	frameKeyBytes  = slotKeyBytes + 12
-	flagUnreadable = 0x80
+	frameKeyBytes   = slotKeyBytes + 12
+	frameValueFixed = 17
+	flagUnreadable  = 0x80
 )
 
 // recordChange stores a change to a slot, from a frame or a past, under a keyFrame key. heads holds the blocks' classes and
@@ -108,7 +109,7 @@ func (r *rebuild) recordChange(volume uint32, slot, number uint64, from origin, 
 	if from.unreadable {
 		at.Block |= flagUnreadable
 	}
-	value = append(value, at.Block)
+	value = binary.LittleEndian.AppendUint64(append(value, at.Block), uint64(from.baseLeaf))
 	return r.put(key, appendHeads(value, heads))
 }
 
@@ -282,13 +283,7 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 				if err := r.put(appendSlotKey(nil, number, slot, written), appendSlot(nil, &e.Slot)); err != nil {
 					return err
 				}
-				for k := range e.Slot {
-					if at := e.Slot[k].Loc; at != (Loc{}) && at != before[k].Loc {
-						u := usage[at.Pack]
-						u.Live++
-						usage[at.Pack] = u
-					}
-				}
+				countLive(usage, &before, &e.Slot)
 				before = e.Slot
 				markChanged(lists, number, written, slot)
 			}
@@ -306,6 +301,19 @@ func (r *rebuild) writeVolume(g ident.GroupID, v *history, usage map[uint32]Usag
 		}
 	}
 	return nil
+}
+
+// countLive counts the locations of an entry that the entry before it does not have.
+func countLive(usage map[uint32]Usage, before, s *Slot) {
+	for i := range s {
+		for form, at := range s[i].Locs() {
+			if at != (Loc{}) && at != before[i].Locs()[form] {
+				u := usage[at.Pack]
+				u.Live++
+				usage[at.Pack] = u
+			}
+		}
+	}
 }
 
 func markChanged(lists map[uint32]map[uint64]*roaring64.Bitmap, volume uint32, point, slot uint64) {

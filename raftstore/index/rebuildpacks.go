@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
 
@@ -26,7 +27,8 @@ const (
 // origin describes the source of a change.
 type origin struct {
 	rank       rank
-	unreadable bool // the frame with the content is damaged or missing
+	unreadable bool      // the frame with the content is damaged or missing
+	baseLeaf   leaf.Leaf // not 0 if the change is a single delta
 }
 
 // read scans all store packs, and what is left of the missing ones.
@@ -136,7 +138,14 @@ func (p *packScan) head(ref storepack.Ref, h *storepack.Head) error {
 	r.highest = max(r.highest, h.Volume)
 	for _, c := range h.Slots {
 		n, at := c.DataBlocks(), Loc{Ref: ref, Block: uint8(first)}
-		if err := r.recordChange(h.Volume, c.Slot, h.Point, origin{rankFrame, !p.intact[ref]}, at, c.Data, c.Zero, h.Blocks[first:first+n]); err != nil {
+		from := origin{rank: rankFrame, unreadable: !p.intact[ref]}
+		var err error
+		if h.HasDeltas() {
+			err = r.recordDeltas(h, c, at, from)
+		} else {
+			err = r.recordChange(h.Volume, c.Slot, h.Point, from, at, c.Data, c.Zero, h.Blocks[first:first+n])
+		}
+		if err != nil {
 			return err
 		}
 		first += n
@@ -179,7 +188,7 @@ func (p *packScan) references(file storepack.ReferenceFile, onlyInSummary storep
 		state.SavedBytes += int64(all[i].Bytes)
 		r.blocks[p.no] += int64(len(all[i].Positions))
 		r.highest = max(r.highest, all[i].Head.Volume)
-		if err := r.reference(&all[i], origin{rankReference, !p.intact[all[i].Ref]}); err != nil {
+		if err := r.reference(&all[i], origin{rank: rankReference, unreadable: !p.intact[all[i].Ref]}); err != nil {
 			return err
 		}
 	}

@@ -102,7 +102,7 @@ func (r *rebuild) entries(in *pastReader, numbers map[uint32]uint32) (described 
 				heads = append(heads, storepack.BlockHead{Class: k.Class, Leaf: k.Leaf})
 			}
 		}
-		return r.recordChange(numbers[volume], slot, number, origin{rankLost, true}, Loc{Ref: nowhere}, blocks.Mask(), 0, heads)
+		return r.recordChange(numbers[volume], slot, number, origin{rank: rankLost, unreadable: true}, Loc{Ref: nowhere}, blocks.Mask(), 0, heads)
 	})
 	return described, errors.Join(err, r.flush(pebble.NoSync))
 }

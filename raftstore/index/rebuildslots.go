@@ -94,16 +94,17 @@ type change struct {
 	zero   uint16
 	first  uint8
 	heads  []byte // class and leaf of each block with content
+	base   Loc    // see resolveBases
 }
 
 func parseChange(k, v []byte) (change, error) {
-	if len(k) != frameKeyBytes || len(v) < 9 {
+	if len(k) != frameKeyBytes || len(v) < frameValueFixed {
 		return change{}, fmt.Errorf("%w: frame record with a key of %d bytes and a value of %d", ErrDamaged, len(k), len(v))
 	}
 	c := change{volume: binary.BigEndian.Uint32(k[1:]), slot: binary.BigEndian.Uint64(k[5:]), number: binary.BigEndian.Uint64(k[13:])}
 	c.ref = storepack.Ref{Pack: binary.BigEndian.Uint32(k[22:]), At: binary.BigEndian.Uint32(k[26:]), Len: binary.LittleEndian.Uint32(v)}
-	c.data, c.zero, c.first, c.heads = binary.LittleEndian.Uint16(v[4:]), binary.LittleEndian.Uint16(v[6:]), v[8]&^flagUnreadable, v[9:]
-	c.origin = origin{rank(k[21]), v[8]&flagUnreadable != 0}
+	c.data, c.zero, c.first, c.heads = binary.LittleEndian.Uint16(v[4:]), binary.LittleEndian.Uint16(v[6:]), v[8]&^flagUnreadable, v[frameValueFixed:]
+	c.origin = origin{rank(k[21]), v[8]&flagUnreadable != 0, leaf.Leaf(binary.LittleEndian.Uint64(v[9:]))}
 	if len(c.heads) != 9*bits.OnesCount16(c.data) {
 		return change{}, fmt.Errorf("%w: frame record with %d bytes for mask %04x", ErrDamaged, len(c.heads), c.data)
 	}
@@ -117,7 +118,7 @@ func (c *change) apply(s *Slot) {
 		switch {
 		case c.data>>i&1 != 0:
 			if l := leaf.Leaf(binary.LittleEndian.Uint64(heads[1:])); !c.unreadable || l != s[i].Leaf {
-				s[i] = Block{Class: classify.Class(heads[0]), Leaf: l, Loc: Loc{Ref: c.ref, Block: block}}
+				s[i] = Block{Class: classify.Class(heads[0]), Leaf: l, Loc: Loc{Ref: c.ref, Block: block}, Base: c.base}
 			}
 			block, heads = block+1, heads[9:]
 		case c.zero>>i&1 != 0:
@@ -157,9 +158,7 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 		var changes []change
 		for _, it := range its {
 			for it.ok && it.now.slot == slot {
-				if it.now.number > r.newestInBucket[g] || storepack.IsShared(it.now.ref.Pack) || it.now.rank == rankLost {
-					changes = append(changes, it.now)
-				}
+				changes = append(changes, it.now)
 				if err := it.next(); err != nil {
 					return err
 				}
@@ -173,6 +172,10 @@ func (r *rebuild) slots(g ident.GroupID, v *history, f func(slot uint64, s *slot
 				return 1
 			}
 			return 0
+		})
+		changes = slices.DeleteFunc(resolveBases(changes), func(c change) bool {
+			fromManifest := storepack.IsShared(c.ref.Pack) || c.rank == rankLost
+			return c.number <= max(BasePoint, r.newestInBucket[g]) && !fromManifest
 		})
 		if err := f(slot, replay(changes, branches)); err != nil {
 			return err

@@ -50,6 +50,15 @@ func (d *sizeDelta) apply(h *Size) {
 	h.remove(d.dead)
 }
 
+// sizeChanges has the changes for each form. Whole blocks and deltas have separate mean sizes, which differ widely.
+type sizeChanges [forms]sizeDelta
+
+func (c *sizeChanges) apply(sizes *[forms]Size) {
+	for form := range c {
+		c[form].apply(&sizes[form])
+	}
+}
+
 // Sizes tracks the Size of each group once a Count has measured it. Code that commits entries reports the resulting
 // changes to it. It is kept only in memory and has no dependencies.
 type Sizes struct {
@@ -65,7 +74,7 @@ func (s *Sizes) begin(g ident.GroupID) {
 }
 
 // end stores the result of a Count. If ok is false, the group's size stays unknown.
-func (s *Sizes) end(g ident.GroupID, found Size, ok bool) {
+func (s *Sizes) end(g ident.GroupID, found [forms]Size, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !ok {
@@ -75,14 +84,14 @@ func (s *Sizes) end(g ident.GroupID, found Size, ok bool) {
 	for _, delta := range s.groups[g].since {
 		delta.apply(&found)
 	}
-	s.groups[g] = &counted{Size: found, done: true}
+	s.groups[g] = &counted{sizes: found, done: true}
 }
 
 // counted is the state of a group whose Count is running or has finished.
 type counted struct {
-	Size
+	sizes [forms]Size
 	done  bool
-	since []sizeDelta // changes committed while the Count is running
+	since []sizeChanges // changes committed while the Count is running
 }
 
 // Of returns a group's Size. ok is false if the group has not been counted since Open.
@@ -93,17 +102,21 @@ func (s *Sizes) Of(g ident.GroupID) (size Size, ok bool) {
 	if c == nil || !c.done {
 		return Size{}, false
 	}
-	return c.Size, true
+	for _, part := range c.sizes {
+		size.Blocks += part.Blocks
+		size.Bytes += part.Bytes
+	}
+	return size, true
 }
 
 // apply adds committed changes to a group's Size, if that is known or being counted.
-func (s *Sizes) apply(g ident.GroupID, delta sizeDelta) {
+func (s *Sizes) apply(g ident.GroupID, delta sizeChanges) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch c := s.groups[g]; {
-	case c == nil || delta == (sizeDelta{}):
+	case c == nil || delta == (sizeChanges{}):
 	case c.done:
-		delta.apply(&c.Size)
+		delta.apply(&c.sizes)
 	default:
 		c.since = append(c.since, delta)
 	}
@@ -144,18 +157,19 @@ func (d *DB) BeginCount(g ident.GroupID) (*Count, error) {
 // Run reads all entries of the group, stores the result in Sizes, and ends the Count. blockBytes returns the size of
 // one block of a pack. If Run fails, the group's size stays unknown.
 func (c *Count) Run(ctx context.Context, blockBytes func(pack uint32) float64) error {
-	blocks, bytes := int64(0), 0.0
+	var found [forms]Size
+	var bytes [forms]float64
 	var err error
 	for volume := range c.volumes {
-		if err = c.volume(ctx, volume, func(pack uint32) {
-			blocks++
-			bytes += blockBytes(pack)
+		if err = c.volume(ctx, volume, func(form int, pack uint32) {
+			bytes[form] += blockBytes(pack)
+			found[form] = Size{Blocks: found[form].Blocks + 1, Bytes: int64(bytes[form])}
 		}); err != nil {
 			break
 		}
 	}
 	err = errors.Join(err, c.r.Close())
-	c.sizes.end(c.group, Size{Blocks: blocks, Bytes: int64(bytes)}, err == nil)
+	c.sizes.end(c.group, found, err == nil)
 	if err != nil {
 		return fmt.Errorf("count what group %s stores: %w", c.group, err)
 	}
@@ -167,7 +181,7 @@ const entriesPerCheck = 1 << 12
 
 // volume calls f with the pack of each block of a volume. As in Usage, a block counts once for each span of points that
 // have it at the same location.
-func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) error {
+func (c *Count) volume(ctx context.Context, volume uint32, f func(form int, pack uint32)) error {
 	var newer, s Slot
 	last, n := ^uint64(0), 0
 	c.r.key = appendSlotKey(c.r.key[:0], volume, 0, ^uint64(0))
@@ -186,8 +200,10 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) 
 			newer = Slot{}
 		}
 		for i := range s {
-			if at := s[i].Loc; at != (Loc{}) && at != newer[i].Loc {
-				f(at.Pack)
+			for form, at := range s[i].Locs() {
+				if at != (Loc{}) && at != newer[i].Locs()[form] {
+					f(form, at.Pack)
+				}
 			}
 		}
 		newer, last = s, slot
@@ -196,4 +212,14 @@ func (c *Count) volume(ctx context.Context, volume uint32, f func(pack uint32)) 
 }
 
 // RecordShrink records that recompression has reduced a group's size by the given number of bytes.
-func (s *Sizes) RecordShrink(g ident.GroupID, bytes int64) { s.apply(g, sizeDelta{bytes: -bytes}) }
+func (s *Sizes) RecordShrink(g ident.GroupID, bytes int64) {
+	s.apply(g, sizeChanges{Whole: {bytes: -bytes}})
+}
+
+// RecordDeltas records that whole blocks have been replaced with deltas.
+func (s *Sizes) RecordDeltas(g ident.GroupID, whole Size, deltaBytes int64) {
+	s.apply(g, sizeChanges{
+		Whole: {born: -whole.Blocks, fresh: -whole.Blocks, bytes: -whole.Bytes},
+		Delta: {born: whole.Blocks, fresh: whole.Blocks, bytes: deltaBytes},
+	})
+}

@@ -20,7 +20,10 @@ const (
 	SlotBytes  = storepack.SlotBytes
 )
 
-const slotVersion = 1
+const (
+	slotVersion       = 1
+	slotVersionDeltas = 2 // written only if the slot has deltas
+)
 
 // Loc is the location of a block: block number Block in the frame at Ref. A block of zeroes has the zero Loc.
 type Loc struct {
@@ -32,11 +35,31 @@ type Loc struct {
 type Block struct {
 	Leaf  leaf.Leaf
 	Loc   Loc
+	Base  Loc            // if not zero, Loc has a delta against the whole block at this location
 	Class classify.Class // class of the change that wrote the block
 }
 
 // IsZero reports whether the block is all zero.
 func (b *Block) IsZero() bool { return b.Leaf == 0 }
+
+// IsDelta reports whether the block is stored as a delta.
+func (b *Block) IsDelta() bool { return b.Base != Loc{} }
+
+// The forms in which content is stored. They index the result of Block.Locs.
+const (
+	Whole = iota
+	Delta
+	forms
+)
+
+// Locs returns the locations that the block needs; the others are zero. Usage counts each form separately, so a whole block counts once
+// for itself and the versions that follow it as deltas.
+func (b *Block) Locs() [forms]Loc {
+	if b.IsDelta() {
+		return [forms]Loc{Whole: b.Base, Delta: b.Loc}
+	}
+	return [forms]Loc{Whole: b.Loc}
+}
 
 // Slot is 64 KiB of a volume at one point.
 type Slot [SlotBlocks]Block
@@ -57,10 +80,43 @@ func (b *Block) follows(a *Block) bool {
 	return b.Class == a.Class && b.Loc.Ref == a.Loc.Ref && b.Loc.Block == a.Loc.Block+1
 }
 
+func (s *Slot) deltaMask() (m uint16) {
+	for i := range s {
+		if s[i].IsDelta() {
+			m |= 1 << i
+		}
+	}
+	return m
+}
+
+// wholeBlocks returns s with the bases in place of the deltas. A base takes the class of the block before it, which keeps the runs long.
+func (s Slot) wholeBlocks() Slot {
+	for i := range s {
+		if s[i].IsDelta() {
+			s[i].Loc, s[i].Class = s[i].Base, s[max(i-1, 0)].Class
+		}
+	}
+	return s
+}
+
 // appendSlot appends the encoding of s to b.
 func appendSlot(b []byte, s *Slot) []byte {
-	b = append(b, slotVersion)
 	mask := s.Mask()
+	if deltas := s.deltaMask(); deltas == 0 {
+		b = appendRuns(append(b, slotVersion), s, mask)
+	} else {
+		whole := s.wholeBlocks()
+		b = appendRuns(append(b, slotVersionDeltas), &whole, mask)
+		b = appendRuns(b, s, deltas)
+	}
+	for m := mask; m != 0; m &= m - 1 {
+		b = binary.LittleEndian.AppendUint64(b, uint64(s[bits.TrailingZeros16(m)].Leaf))
+	}
+	return b
+}
+
+// appendRuns appends a mask, and the classes and locations of its blocks.
+func appendRuns(b []byte, s *Slot, mask uint16) []byte {
 	b = binary.LittleEndian.AppendUint16(b, mask)
 	var blocks [SlotBlocks]*Block
 	n := 0
@@ -80,9 +136,6 @@ func appendSlot(b []byte, s *Slot) []byte {
 		b = binary.AppendUvarint(b, uint64(k.Loc.Len))
 		i += run
 	}
-	for _, k := range blocks[:n] {
-		b = binary.LittleEndian.AppendUint64(b, uint64(k.Leaf))
-	}
 	return b
 }
 
@@ -92,16 +145,17 @@ func decodeSlot(b []byte, s *Slot) error {
 	if len(b) < 3 {
 		return fmt.Errorf("%w: slot of %d bytes", ErrDamaged, len(b))
 	}
-	if b[0] != slotVersion {
-		return fmt.Errorf("%w: slot version %d, this build reads %d", ErrDamaged, b[0], slotVersion)
+	version := b[0]
+	if version != slotVersion && version != slotVersionDeltas {
+		return fmt.Errorf("%w: slot version %d, this build reads up to %d", ErrDamaged, version, slotVersionDeltas)
 	}
 	mask := binary.LittleEndian.Uint16(b[1:])
-	b = b[3:]
-	var err error
-	for m := mask; m != 0; {
-		if b, m, err = decodeRun(b, m, s); err != nil {
-			return err
-		}
+	b, err := decodeRuns(b[3:], mask, s)
+	if err == nil && version == slotVersionDeltas {
+		b, err = decodeDeltas(b, mask, s)
+	}
+	if err != nil {
+		return err
 	}
 	if len(b) != 8*bits.OnesCount16(mask) {
 		return fmt.Errorf("%w: slot has %d bytes of leaves for mask %04x", ErrDamaged, len(b), mask)
@@ -115,6 +169,29 @@ func decodeSlot(b []byte, s *Slot) error {
 		b = b[8:]
 	}
 	return nil
+}
+
+// decodeDeltas decodes the deltas of a slot whose whole blocks are in s, and returns the rest of b.
+func decodeDeltas(b []byte, nonZero uint16, s *Slot) ([]byte, error) {
+	if len(b) < 2 {
+		return nil, fmt.Errorf("%w: the deltas of a slot are truncated", ErrDamaged)
+	}
+	deltas := binary.LittleEndian.Uint16(b)
+	if deltas&^nonZero != 0 {
+		return nil, fmt.Errorf("%w: slot has deltas %04x for mask %04x", ErrDamaged, deltas, nonZero)
+	}
+	for m := deltas; m != 0; m &= m - 1 {
+		k := &s[bits.TrailingZeros16(m)]
+		k.Base = k.Loc
+	}
+	return decodeRuns(b[2:], deltas, s)
+}
+
+func decodeRuns(b []byte, mask uint16, s *Slot) (_ []byte, err error) {
+	for mask != 0 && err == nil {
+		b, mask, err = decodeRun(b, mask, s)
+	}
+	return b, err
 }
 
 // decodeRun decodes one run of locations for the lowest blocks in mask m, and returns the rest of b and of m.

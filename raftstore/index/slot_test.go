@@ -36,7 +36,12 @@ func drawSlot(t *rapid.T) (s Slot) {
 
 func TestSlotReadsBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		want := drawSlot(t)
+		want, bases := drawSlot(t), drawSlot(t)
+		for i := range want {
+			if !want[i].IsZero() {
+				want[i].Base = bases[i].Loc
+			}
+		}
 		var got Slot
 		if err := decodeSlot(appendSlot(nil, &want), &got); err != nil {
 			t.Fatal(err)
@@ -45,6 +50,25 @@ func TestSlotReadsBack(t *testing.T) {
 			t.Fatalf("got %+v, want %+v", got, want)
 		}
 	})
+}
+
+// storedDeltaSlot is an entry of version 2 with a whole block and a delta.
+var storedDeltaSlot = []byte{
+	2, 3, 0, 0x41, 0, 1, 16, 99,
+	2, 0, 0x10, 5, 2, 16, 50,
+	7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0,
+}
+
+func TestStoredDeltaSlot(t *testing.T) {
+	whole, deltas := storepack.Ref{Pack: 1, At: 16, Len: 99}, storepack.Ref{Pack: 2, At: 16, Len: 50}
+	want := Slot{{Leaf: 7, Class: 4, Loc: Loc{whole, 0}}, {Leaf: 8, Class: 1, Loc: Loc{deltas, 5}, Base: Loc{whole, 1}}}
+	var got Slot
+	if err := decodeSlot(storedDeltaSlot, &got); err != nil || got != want {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	if b := appendSlot(nil, &want); !bytes.Equal(b, storedDeltaSlot) {
+		t.Errorf("the slot is stored as %v", b)
+	}
 }
 
 func TestSlotSize(t *testing.T) {
@@ -61,6 +85,7 @@ func FuzzDecodeSlot(f *testing.F) {
 	s := Slot{0: {Leaf: 3, Loc: Loc{Ref: storepack.Ref{Pack: 1, At: 16, Len: 99}}}, 7: {Leaf: 4, Class: 2,
 		Loc: Loc{Ref: storepack.Ref{Pack: 2, At: 16, Len: 99}, Block: 15}}}
 	f.Add(appendSlot(nil, &s))
+	f.Add(storedDeltaSlot)
 	f.Add(appendSlot(nil, &Slot{}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var s, again Slot

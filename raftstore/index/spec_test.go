@@ -21,16 +21,17 @@ func TestSpecification(t *testing.T) {
 		}
 	}
 	want := map[string]int64{
-		"FormatVersion":   FormatVersion,
-		"pebbleFormat":    int64(pebbleFormat),
-		"slotVersion":     slotVersion,
-		"pointVersion":    pointVersion,
-		"slotPrefixBytes": slotPrefixBytes,
-		"slotKeyBytes":    slotKeyBytes,
-		"pointFixed":      pointFixed,
-		"VolumesMax":      VolumesMax,
-		"changedPartMax":  changedPartMax,
-		"hintSample":      hintSample,
+		"FormatVersion":     FormatVersion,
+		"pebbleFormat":      int64(pebbleFormat),
+		"slotVersionDeltas": slotVersionDeltas,
+		"slotVersion":       slotVersion,
+		"pointVersion":      pointVersion,
+		"slotPrefixBytes":   slotPrefixBytes,
+		"slotKeyBytes":      slotKeyBytes,
+		"pointFixed":        pointFixed,
+		"VolumesMax":        VolumesMax,
+		"changedPartMax":    changedPartMax,
+		"hintSample":        hintSample,
 
 		"pointVersionReferences": pointVersionReferences,
 	}

@@ -107,7 +107,10 @@ func (d *DB) AllowLinked() error { return d.Volumes.raiseFormat(versionLinked) }
 // AllowReferences raises the version of the format, durably, so that entries may share blocks.
 func (d *DB) AllowReferences() error { return d.Volumes.raiseFormat(versionReferences) }
 
-// HasReferences reports whether AllowReferences was ever called.
+// AllowDeltas raises the version of the format, durably, so that blocks may be stored as deltas.
+func (d *DB) AllowDeltas() error { return d.Volumes.raiseFormat(versionDeltas) }
+
+// HasReferences reports whether AllowReferences or AllowDeltas was ever called.
 func (d *DB) HasReferences() bool { return d.Volumes.hasFormat(versionReferences) }
 
 func (t *Volumes) hasFormat(version uint32) bool {

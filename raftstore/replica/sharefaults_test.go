@@ -25,7 +25,7 @@ import (
 )
 
 // withDuplicates returns a node with two groups that have the same content, and the points of the second one. That group also repeats
-// a block within a slot, and returns to content that it had before.
+// a block within a slot, returns to content that it had before, and then edits it, so that the shared blocks become bases.
 func withDuplicates(t *testing.T, fs vfs.FS) (n *node, first *source, points []*sourcePoint) {
 	first = newSource(t, 1)
 	src, content := first.sibling(), first.words(128<<10)
@@ -35,6 +35,10 @@ func withDuplicates(t *testing.T, fs vfs.FS) (n *node, first *source, points []*
 	n.addCopy(src, content, 0)
 	for _, next := range [][]byte{src.words(32 << 10), content} {
 		src.volumes[0].write(0, next)
+		n.ingest(src)
+	}
+	for range 2 {
+		src.edit()
 		n.ingest(src)
 	}
 	n.seal()
@@ -78,8 +82,8 @@ func (n *node) resume(points []*sourcePoint) {
 	n.checkEach(points)
 }
 
-// The power fails while blocks are shared, the group with the originals is deleted, the shared pack is compacted, and its reference
-// file is restored. The other group's points survive, also if the index is lost at the same time.
+// The power fails while blocks are shared or become deltas, the group with the originals is deleted, the packs are compacted, and a
+// reference file is restored. The other group's points survive, also if the index is lost at the same time.
 func TestSharingCrashAtEveryOperation(t *testing.T) {
 	rec := durabletest.New(t, testenv.Seed(t))
 	if testing.Short() {
@@ -90,6 +94,7 @@ func TestSharingCrashAtEveryOperation(t *testing.T) {
 	n, first, points := withDuplicates(t, rec)
 	rec.Start()
 	n.shrink()
+	n.someDelta()
 	n.Reconcile(first.group, nil)
 	n.rewriteAll()
 	damaged.Store(true)
@@ -161,7 +166,7 @@ func (n *node) readable(points []*sourcePoint) map[ident.Point]bool {
 	return good
 }
 
-// Each file with shared content or references is damaged in several ways. A scrub reports exactly the points that cannot be read, in
+// Each file with shared content, references or deltas is damaged in several ways. A scrub reports exactly the points that cannot be read, in
 // both groups. After their repair, the packs suffice for a rebuild.
 //
 //weir:extra
@@ -169,9 +174,10 @@ func TestSharedDamageSweep(t *testing.T) {
 	n, first, points := withDuplicates(t, vfs.NewMem())
 	points = append(points, first.points...)
 	n.shrink()
+	deltas := n.packPath(n.someDelta().Loc.Pack)
 	n.close()
 	references := n.files("store", ".refs")[0]
-	for _, path := range []string{references, strings.TrimSuffix(references, "refs") + "pack"} {
+	for _, path := range []string{references, strings.TrimSuffix(references, "refs") + "pack", deltas} {
 		for name, harm := range map[string]func([]byte) []byte{
 			"bit at the start": func(b []byte) []byte { b[100] ^= 1; return b },
 			"bit at the end":   func(b []byte) []byte { b[len(b)-1] ^= 1; return b },
@@ -188,7 +194,8 @@ func TestSharedDamageSweep(t *testing.T) {
 				n := newNode(t, fs, first, unthrottled)
 				n.must(err)
 				good, report := n.readable(points), mustScrub(t, n)
-				if (len(good) == len(points)) != (path == references || name == "bit at the end") { // a pack ends with a point record
+				harmless := path == references || name == "bit at the end" && path != deltas // that pack ends with a point record
+				if (len(good) == len(points)) != harmless {
 					t.Errorf("%d of %d points can be read", len(good), len(points))
 				}
 				for _, p := range points {

@@ -87,8 +87,10 @@ func (n *node) awaitCounts() {
 		var newer index.Slot
 		n.must(n.store.Index.Entries(func(e index.Written, s *index.Slot) error {
 			for i, k := range s {
-				if !k.IsZero() && (e.Newer == 0 || k.Loc != newer[i].Loc) {
-					live[k.Loc.Pack]++
+				for form, at := range k.Locs() {
+					if at != (index.Loc{}) && (e.Newer == 0 || at != newer[i].Locs()[form]) {
+						live[at.Pack]++
+					}
 				}
 			}
 			newer = *s
@@ -176,6 +178,7 @@ func (m *shareModel) step() {
 	src := m.sources[i]
 	src.step(m.branches && len(m.keep[src]) > 1, m.keep[src])
 	src.duplicate(m.library)
+	src.edit()
 	p := m.ingest(src)
 	m.keep[src] = append(m.keep[src], p)
 	if m.rng.IntN(2) == 0 {
@@ -213,7 +216,7 @@ func (m *shareModel) loseReferenceFiles() {
 	m.must(second(m.Scrub(m.tb.Context(), 0)))
 }
 
-// TestSharingModel ingests duplicates into three groups, and at random deduplicates, deletes points and groups, compacts, restarts, and
+// TestSharingModel ingests duplicates and edits into three groups, and at random deduplicates, deletes points and groups, compacts, restarts, and
 // loses the index or the reference files. Every retained point always equals its plain image. Some seeds also deduplicate concurrently.
 //
 //weir:extra
@@ -234,14 +237,15 @@ func TestSharingModel(t *testing.T) {
 				}
 			})
 			m.sources = []*source{m.newGroup(src), m.newGroup(src), m.newGroup(src)}
-			shared := false
+			shared, deltas := false, 0
 			for range 24 {
 				m.step()
 				m.checkAll()
-				shared = shared || m.store.Index.HasReferences()
+				shared = shared || len(m.store.PackStore.ReferenceFiles()) > 0
+				deltas += len(m.deltas())
 			}
-			if !shared {
-				t.Error("no block was shared")
+			if !shared || deltas == 0 {
+				t.Errorf("shared blocks: %v; deltas: %d", shared, deltas)
 			}
 			if !m.branches {
 				m.rewriteAll()

@@ -137,7 +137,7 @@ func (s *Store) Append(b *Builder) ([]Ref, Batch, error) {
 	if err := s.room(int64(len(b.out)), b.Frees); err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}
-	a, at, err := s.reserve(temperatureOf(b.Cold), len(b.out))
+	a, at, err := s.reserve(b.temperature(), len(b.out))
 	if err != nil {
 		return nil, Batch{}, fmt.Errorf("append to store packs: %w", err)
 	}

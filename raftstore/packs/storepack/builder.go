@@ -20,7 +20,8 @@ type Block struct {
 	Index uint8 // position in the slot
 	Class classify.Class
 	Leaf  leaf.Leaf
-	Data  []byte // at most leaf.BlockSize bytes, padded with zeroes if shorter; nil if the block became zero
+	Data  []byte    // at most leaf.BlockSize bytes, padded with zeroes if shorter; nil if the block became zero
+	Base  leaf.Leaf // with Builder.Deltas, Data is a delta against the block with this leaf
 }
 
 // Position is the location of a slot's data blocks: in frame number Frame of the batch, in order, starting at block
@@ -46,6 +47,8 @@ type Builder struct {
 	Hurry bool
 	// Cold selects slow, stronger compression, and a pack that has only such frames.
 	Cold bool
+	// Deltas means that all blocks are deltas, which have their own packs. It excludes Compressors.
+	Deltas bool
 	// Compressors, unless nil, compress the frames in the background if Cold and Bulk are set. The other fields must not change then.
 	Compressors *Compressors
 
@@ -90,7 +93,12 @@ func (b *Builder) Add(slot uint64, blocks []Block) Position {
 		}
 		c.Data |= 1 << k.Index
 		b.head.Blocks = append(b.head.Blocks, BlockHead{Class: k.Class, Leaf: k.Leaf})
-		b.data = append(append(b.data, k.Data...), leaf.ZeroPage[len(k.Data):]...)
+		b.data = append(b.data, k.Data...)
+		if b.Deltas {
+			b.head.Deltas = append(b.head.Deltas, DeltaHead{Base: k.Base, Len: uint16(len(k.Data))})
+		} else {
+			b.data = append(b.data, leaf.ZeroPage[len(k.Data):]...)
+		}
 	}
 	b.head.Slots = append(b.head.Slots, c)
 	return p
@@ -159,6 +167,7 @@ func (b *Builder) cut() {
 		b.head.Slots, b.head.Blocks = nil, nil
 	}
 	b.frames = append(b.frames, f)
+	b.head.Deltas = nil
 	b.head.Slots, b.head.Blocks, b.data = b.head.Slots[:0], b.head.Blocks[:0], b.data[:0]
 }
 
@@ -180,6 +189,7 @@ func (b *Builder) append(typ uint8, payload []byte) {
 // Reset discards everything that was added.
 func (b *Builder) Reset() {
 	b.queued = nil
+	b.head.Deltas = nil
 	clear(b.frames)
 	b.heads, b.records = b.heads[:0], nil
 	b.out, b.frames, b.refs = b.out[:0], b.frames[:0], b.refs[:0]

@@ -192,6 +192,9 @@ func decodeCatalogue(b []byte, end uint32) (*Catalogue, error) {
 		if b, err = f.parse(b, at, end); err != nil {
 			return nil, fmt.Errorf("frame %d of a catalogue: %w", i, err)
 		}
+		if f.HasDeltas() {
+			return nil, errDeltas
+		}
 		if int(f.Volume) >= len(c.Volumes) {
 			return nil, fmt.Errorf("%w: frame %d of a catalogue is of volume %d of %d", ErrFrame, i, f.Volume, len(c.Volumes))
 		}
@@ -232,11 +235,14 @@ func (p *FrameAt) parse(b []byte, at, end uint32) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %d bytes, %d after %d, of %d", ErrFrame, n, gap, at, end)
 	}
 	p.At, p.Len = at+uint32(gap), uint32(n)
-	return p.Head.parse(b[k+m:])
+	return p.Head.parseLocal(b[k+m:])
 }
 
 // checkLeaves compares the content of a frame with the leaves that it names.
 func checkLeaves(f *Frame) error {
+	if f.HasDeltas() {
+		return errDeltas
+	}
 	for i := range f.Blocks {
 		if got := leaf.Of(f.Block(i)); got != f.Blocks[i].Leaf {
 			return fmt.Errorf("%w: block %d of the frame has leaf %016x, want %016x", ErrFrame, i, uint64(got), uint64(f.Blocks[i].Leaf))

@@ -2,7 +2,7 @@
 // of frames, each with up to 16 neighbouring changed blocks of one volume at one recovery point. docs/formats/store.md
 // specifies the format.
 //
-// A frame is self-contained. It holds whole blocks, compressed together if that saves space, and records their volume,
+// A frame holds whole blocks or deltas, compressed together if that saves space, and records their volume,
 // point, addresses, hashes (leaves) and classes. The snapshot index, which locates blocks in frames, can therefore be
 // rebuilt from the packs.
 //

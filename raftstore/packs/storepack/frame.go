@@ -71,6 +71,7 @@ type Head struct {
 	Point  uint64 // number of the point in its group
 	Slots  []SlotChange
 	Blocks []BlockHead // one for each data bit of Slots, in order
+	Deltas []DeltaHead // empty, or one for each of Blocks
 }
 
 // BlockHead describes one block of a frame.
@@ -80,7 +81,11 @@ type BlockHead struct {
 }
 
 func (h *Head) append(b []byte) []byte {
-	b = append(b, frameVersion)
+	version := byte(frameVersion)
+	if h.HasDeltas() {
+		version = frameVersionDeltas
+	}
+	b = append(b, version)
 	b = binary.LittleEndian.AppendUint32(b, h.Volume)
 	b = binary.LittleEndian.AppendUint64(b, h.Point)
 	b = binary.AppendUvarint(b, uint64(len(h.Slots)))
@@ -95,17 +100,31 @@ func (h *Head) append(b []byte) []byte {
 		b = append(b, byte(k.Class))
 		b = binary.LittleEndian.AppendUint64(b, uint64(k.Leaf))
 	}
-	return b
+	return h.appendDeltas(b)
 }
 
-// parse decodes a Head from b and returns the rest of b. It reuses the memory of Slots and Blocks.
+// errDeltas refuses deltas anywhere but in the packs that this node has written.
+var errDeltas = fmt.Errorf("%w: it has deltas in place of whole blocks", ErrFrame)
+
+// parse is like parseLocal, but refuses deltas.
 func (h *Head) parse(b []byte) ([]byte, error) {
+	rest, err := h.parseLocal(b)
+	if err == nil && h.HasDeltas() {
+		return nil, errDeltas
+	}
+	return rest, err
+}
+
+// parseLocal decodes a Head from b and returns the rest of b. It reuses the memory of Slots and Blocks.
+func (h *Head) parseLocal(b []byte) ([]byte, error) {
 	if len(b) < frameFixed {
 		return nil, fmt.Errorf("%w: head of %d bytes, want %d", ErrFrame, len(b), frameFixed)
 	}
-	if b[0] != frameVersion {
-		return nil, unsupported("%d, this build reads %d", b[0], frameVersion)
+	version := b[0]
+	if version != frameVersion && version != frameVersionDeltas {
+		return nil, unsupported("%d, this build reads %d and %d", version, frameVersion, frameVersionDeltas)
 	}
+	h.Deltas = nil
 	h.Volume = binary.LittleEndian.Uint32(b[1:])
 	h.Point = binary.LittleEndian.Uint64(b[5:])
 	b = b[frameFixed:]
@@ -117,7 +136,11 @@ func (h *Head) parse(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.parseBlocks(b)
+	b, err = h.parseBlocks(b)
+	if err != nil || version == frameVersion {
+		return b, err
+	}
+	return h.parseDeltas(b)
 }
 
 func (h *Head) parseSlots(b []byte, n int) ([]byte, error) {
@@ -166,21 +189,21 @@ func (h *Head) parseBlocks(b []byte) ([]byte, error) {
 // Frame is a decoded frame. It is immutable once decoded and may be shared.
 type Frame struct {
 	Head
-	Data []byte // leaf.BlockSize bytes for each of Blocks; a volume's short last block is padded with zeroes
+	Data []byte // a delta or leaf.BlockSize bytes for each of Blocks; a volume's short last block is padded with zeroes
 }
 
-// Block returns block i of the frame, leaf.BlockSize bytes, not to be changed.
-func (f *Frame) Block(i int) []byte { return f.Data[i*leaf.BlockSize : (i+1)*leaf.BlockSize] }
+// Block returns block i of the frame or its delta, not to be changed.
+func (f *Frame) Block(i int) []byte { return f.Data[f.offset(i):f.offset(i+1)] }
 
 // DecodeFrame decodes the payload of a frame of type typ. The result does not alias payload. It allocates at most 64
 // KiB for content, even if the payload is corrupt.
 func DecodeFrame(typ uint8, payload []byte) (*Frame, error) {
 	f := &Frame{}
-	body, err := f.parse(payload)
+	body, err := f.parseLocal(payload)
 	if err != nil {
 		return nil, err
 	}
-	f.Data = make([]byte, len(f.Blocks)*leaf.BlockSize)
+	f.Data = make([]byte, f.offset(len(f.Blocks)))
 	if err := expand(f.Data, typ, body); err != nil {
 		return nil, err
 	}
@@ -190,6 +213,6 @@ func DecodeFrame(typ uint8, payload []byte) (*Frame, error) {
 // ParseHead decodes only the Head of a frame that holds blocks.
 func ParseHead(payload []byte) (Head, error) {
 	var h Head
-	_, err := h.parse(payload)
+	_, err := h.parseLocal(payload)
 	return h, err
 }

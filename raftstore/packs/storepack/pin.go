@@ -32,8 +32,10 @@ func (s *Store) Retire(no uint32, unused func() bool) bool {
 	if i.pins > 0 || i.pending > 0 || !unused() {
 		return false
 	}
-	if a := s.active[cold]; a != nil && a.no == no { // it may never be filled
-		_ = s.finishLocked(cold) // its content is not needed
+	for t := cold; t < temperatures; t++ {
+		if a := s.active[t]; a != nil && a.no == no { // it may never be filled
+			_ = s.finishLocked(t) // its content is not needed
+		}
 	}
 	i.retired = i.finished
 	return i.retired

@@ -43,6 +43,8 @@ func TestSpecification(t *testing.T) {
 		"Shared":           Shared,
 
 		"TypeReference":              TypeReference,
+		"frameVersionDeltas":         frameVersionDeltas,
+		"deltaHead":                  deltaHead,
 		"TypeHead":                   TypeHead,
 		"guardVersion":               guardVersion,
 		"catalogueVersionReferences": catalogueVersionReferences,

@@ -87,18 +87,22 @@ type Store struct {
 	closed     bool
 }
 
-// temperature selects one of the two packs that are appended to. Cold frames have their own, so that they are not rewritten
+// temperature selects one of the packs that are appended to. Cold frames have their own, so that they are not rewritten
 // whenever short-lived frames die.
 type temperature int
 
 const (
 	hot temperature = iota
 	cold
+	coldDeltas // among whole blocks, many small deltas would keep a mostly dead pack from being compacted
 	temperatures
 )
 
-func temperatureOf(isCold bool) temperature {
-	if isCold {
+func (b *Builder) temperature() temperature {
+	switch {
+	case b.Deltas:
+		return coldDeltas
+	case b.Cold:
 		return cold
 	}
 	return hot
@@ -345,11 +349,11 @@ func (s *Store) Finish(no uint32) error {
 	return nil
 }
 
-// FinishOlder ensures that frames with the given value of Builder.Cold are not appended to a pack below no.
-func (s *Store) FinishOlder(no uint32, isCold bool) error {
+// FinishOlder ensures that the frames of b are not appended to a pack below no.
+func (s *Store) FinishOlder(no uint32, b *Builder) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := temperatureOf(isCold)
+	t := b.temperature()
 	if a := s.active[t]; a != nil && a.no < no {
 		return s.finishLocked(t)
 	}
@@ -370,7 +374,7 @@ func (s *Store) finishLocked(t temperature) error {
 func (s *Store) Close() error {
 	s.mu.Lock()
 	s.closed = true
-	err := errors.Join(s.finishLocked(hot), s.finishLocked(cold))
+	err := errors.Join(s.finishLocked(hot), s.finishLocked(cold), s.finishLocked(coldDeltas))
 	s.mu.Unlock()
 	if s.ahead != nil {
 		s.ahead.close()

@@ -134,6 +134,7 @@ func (b *objectBuilder) add(m *index.Mover, f *store.Frame) error {
 		if err != nil {
 			return err
 		}
+		blocks = slices.DeleteFunc(blocks, func(k store.Block) bool { return k.OnlyBase }) // the bucket gets whole blocks
 		for i := range blocks {
 			blocks[i].Volume = b.position(b.volumes[f.Head.Volume])
 			b.newest = max(b.newest, f.Head.Point)

@@ -80,7 +80,7 @@ func (c *Compactor) examine(ctx context.Context, pace *pacer, no uint32) (done b
 	workers, pause := pace.plan(c.s.TransferredWithin(transferGap))
 	pace.charge(func() {
 		err = c.withJob(o, no, true, func(j *job) error {
-			if j.gain()*gainDivisor < size {
+			if gain := j.gain(); gain*gainDivisor < size && (gain+j.deltaGain())*gainDivisor < size {
 				return j.keep()
 			}
 			return j.rewriteWith(ctx, pace, workers)
@@ -108,7 +108,7 @@ func (j *job) rewriteWith(ctx context.Context, pace *pacer, workers int) error {
 	return j.rewrite(ctx)
 }
 
-// gain estimates the bytes that rewriting the pack would save.
+// gain estimates the bytes that rewriting the pack would save without deltas.
 func (j *job) gain() (bytes int64) {
 	var frames []storepack.Ref
 	for _, d := range j.domains {

@@ -4,8 +4,8 @@
 // Compactor moves the live blocks out of store packs that are mostly dead. The Deleter deletes store packs without live blocks,
 // after the index has been synced.
 //
-// The Compactor also examines each pack once when it has become cold. It replaces duplicates with references, and compresses the
-// rest harder. docs/decisions/store.md explains the design.
+// The Compactor also examines each pack once when it has become cold. It replaces duplicates with references and edited blocks
+// with deltas, and compresses the rest harder. docs/decisions/store.md explains the design.
 //
 // Wire packs and objects in the bucket are not deleted here, but by package raftstore when the cluster has agreed to it.
 //
@@ -25,7 +25,7 @@
 // of an update.
 //
 // The node examines each cold pack once, in the order of the pack numbers, and saves its position in the index. The node rewrites
-// a pack if duplicates and stronger compression are expected to save at least a thirty-second of it. Unique data that does not
+// a pack if duplicates, deltas and stronger compression are expected to save at least a thirty-second of it. Unique data that does not
 // compress is therefore never written again.
 //
 // Cold packs are examined one at a time, because each must find the blocks of those before it. Most of the time goes into

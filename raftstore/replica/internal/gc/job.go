@@ -32,6 +32,9 @@ type job struct {
 	pinned  map[uint32]bool // the pack itself, and all packs in the domains' copies
 	shared  []uint32        // see claims
 
+	makesDeltas bool                   // whole blocks may become deltas
+	referenced  map[storepack.Ref]bool // the frames that have references
+
 	compressors *storepack.Compressors // nil if the job compresses its frames itself
 }
 
@@ -90,6 +93,8 @@ func (j *job) prepare(cold bool) error {
 	}
 	j.frames, j.cold = frames, (cold || state.Cold) && !j.s.Opt.HasBucket
 	j.dedup = j.cold && j.s.Opt.Domain != nil
+	j.makesDeltas = cold && j.dedup
+	j.referenced = j.referencedFrames()
 	shares := j.dedup || state.ReferencesEnd > 0
 	for id := range frames {
 		name := j.s.DomainOf(id)
@@ -141,7 +146,7 @@ func (j *job) offer(d *domain, no uint32) {
 		if _, known := allowed[h.Volume]; !known {
 			allowed[h.Volume] = j.s.DomainOf(j.owners.Groups[h.Volume]) == d.name
 		}
-		if allowed[h.Volume] {
+		if allowed[h.Volume] && !h.HasDeltas() {
 			d.copies.Offer(ref, h.Blocks)
 		}
 		return nil
@@ -173,10 +178,6 @@ func (j *job) addHints(d *domain, no uint32, leaves []leaf.Leaf) error {
 
 // rewrite moves the live blocks out of the pack.
 func (j *job) rewrite(ctx context.Context) error {
-	// A rebuild applies a point's frames in the order of their packs, so a frame must not move to an older pack.
-	if err := j.s.PackStore.FinishOlder(j.no, j.cold); err != nil {
-		return err
-	}
 	for _, name := range slices.Sorted(maps.Keys(j.domains)) {
 		for _, id := range j.domains[name].groups {
 			g, err := j.c.groups.Get(id)

@@ -26,25 +26,31 @@ type rewriter struct {
 	numbers map[uint32][]uint32
 	w       *store.Writer
 
-	appended []storepack.Batch // by the current step
-	newBytes int64             // their size
+	appended   []storepack.Batch // by the current step
+	newBytes   int64             // the size of their frames of whole blocks
+	deltaBytes int64             // and of those of deltas
 }
 
 func (e *rewriter) run(ctx context.Context, frames []store.Frame) (err error) {
-	e.w = e.s.NewWriter()
+	e.w = e.job.newWriter()
 	defer e.w.Close()
 	encrypter, err := e.s.Opt.Keys.Encrypter(ctx, e.group.ID())
 	if err != nil {
 		return err
 	}
 	e.w.Builder = storepack.Builder{Encrypter: encrypter, Frees: true, Bulk: true, Cold: e.job.cold, Compressors: e.job.compressors}
+	e.w.Deltas.Builder = storepack.Builder{Encrypter: encrypter, Frees: true, Bulk: true, Cold: true, Deltas: true}
 	e.w.Copies = e.domain.copies
+
+	// A rebuild applies a point's frames in the order of their packs, so a frame must not move to an older pack.
+	for _, b := range []*storepack.Builder{&e.w.Builder, &e.w.Deltas.Builder} {
+		if err := e.s.PackStore.FinishOlder(e.job.no, b); err != nil {
+			return err
+		}
+	}
 	// The entries of an interrupted point may have content that the complete point replaces. A copy of it would mislead a rebuild.
 	e.group.Exclusive(func() { err = e.s.Index.ForgetUnfinished(e.group.ID()) })
-	var parts []store.Part
-	for i := range frames {
-		parts = frames[i].AppendParts(parts)
-	}
+	parts := partsOf(frames)
 	slices.SortStableFunc(parts, e.compareSlots)
 	for len(parts) > 0 && err == nil {
 		n := e.stepLength(parts)
@@ -53,6 +59,13 @@ func (e *rewriter) run(ctx context.Context, frames []store.Frame) (err error) {
 	}
 	e.s.NoteDamage(e.w.Damage)
 	return err
+}
+
+func partsOf(frames []store.Frame) (parts []store.Part) {
+	for i := range frames {
+		parts = frames[i].AppendParts(parts)
+	}
+	return parts
 }
 
 func (e *rewriter) compareSlots(a, b store.Part) int {
@@ -94,7 +107,8 @@ func (e *rewriter) release() {
 	for _, b := range e.appended {
 		b.Release()
 	}
-	e.appended, e.newBytes = nil, 0
+	e.appended = nil
+	e.newBytes, e.deltaBytes = 0, 0
 	e.w.Reset()
 }
 
@@ -113,7 +127,7 @@ func (e *rewriter) write(parts []store.Part) (err error) {
 		if err == nil {
 			err = e.w.Add(blocks)
 		}
-		if err == nil && e.w.Builder.Len() >= store.BatchBytes {
+		if err == nil && e.w.Builder.Len()+e.w.Deltas.Builder.Len() >= store.BatchBytes {
 			err = e.flush()
 		}
 		if err != nil {
@@ -124,24 +138,42 @@ func (e *rewriter) write(parts []store.Part) (err error) {
 }
 
 func (e *rewriter) flush() error {
-	if e.w.Builder.Empty() {
-		e.w.Resolve(nil)
-		return nil
-	}
-	refs, batch, err := e.s.PackStore.Append(&e.w.Builder)
+	refs, err := e.append(&e.w.Builder, &e.newBytes)
 	if err != nil {
 		return err
 	}
-	e.appended = append(e.appended, batch)
 	e.w.Resolve(refs)
+	if e.w.Deltas.Builder.Empty() {
+		return nil
+	}
+	if err := e.s.Index.AllowDeltas(); err != nil {
+		return err
+	}
+	refs, err = e.append(&e.w.Deltas.Builder, &e.deltaBytes)
+	if err == nil {
+		e.w.Deltas.Resolve(refs)
+	}
+	return err
+}
+
+// append stores the frames of b, if it has any, and adds their size to bytes.
+func (e *rewriter) append(b *storepack.Builder, bytes *int64) ([]storepack.Ref, error) {
+	if b.Empty() {
+		return nil, nil
+	}
+	refs, batch, err := e.s.PackStore.Append(b)
+	if err != nil {
+		return nil, err
+	}
+	e.appended = append(e.appended, batch)
 	for _, r := range refs {
-		e.newBytes += int64(r.Len)
+		*bytes += int64(r.Len)
 	}
 	e.job.pin(batch.Pack()) // later steps may refer to the frames; it succeeds because the batch is pending
-	if !e.job.cold {
-		return e.s.Index.Packs.Register(batch.Pack())
+	if !b.Cold {
+		return refs, e.s.Index.Packs.Register(batch.Pack())
 	}
-	return e.s.Index.Packs.UpdateState(batch.Pack(), func(s *index.PackState) { s.Cold = true })
+	return refs, e.s.Index.Packs.UpdateState(batch.Pack(), func(s *index.PackState) { s.Cold = true })
 }
 
 // move updates the index entries. The caller holds the group's work lock.
@@ -150,22 +182,31 @@ func (e *rewriter) move() error {
 		volume uint32
 		slot   uint64
 	}
-	to, slots := map[index.Loc]index.Loc{}, map[volumeSlot]bool{}
+	slots := map[volumeSlot]bool{}
+	include := func(a storepack.Address) {
+		for _, volume := range e.numbers[a.Volume] {
+			slots[volumeSlot{volume, a.Slot}] = true
+		}
+	}
+	to := map[index.Loc]index.Loc{}
 	for _, p := range e.w.Placed {
 		if e.w.Skipped(p.Loc.Ref) { // the frame stays with all of its references until it is repaired
 			continue
 		}
 		to[p.Loc] = p.To
-		for _, volume := range e.numbers[p.Volume] {
-			slots[volumeSlot{volume, p.Slot}] = true
-		}
+		include(p.Address)
+	}
+	deltas := map[index.Loc]index.DeltaLoc{}
+	for _, p := range e.w.Deltas.Placed {
+		deltas[p.Loc] = p.To
+		include(p.Address)
 	}
 	m, err := e.s.Index.NewMover()
 	if err != nil {
 		return err
 	}
 	for p := range slots {
-		if err := m.Move(p.volume, p.slot, to); err != nil {
+		if err := m.MoveWithDeltas(p.volume, p.slot, to, deltas); err != nil {
 			return errors.Join(err, m.Close())
 		}
 	}
@@ -182,7 +223,17 @@ func (e *rewriter) account() error {
 			leaves[p.To.Pack] = append(leaves[p.To.Pack], p.Leaf)
 		}
 	}
-	e.s.Rewritten.Add(e.newBytes)
+	var converted index.Size
+	for _, p := range e.w.Deltas.Placed {
+		if !p.IsDelta() {
+			converted.Blocks++
+			converted.Bytes += int64(p.Bytes)
+		}
+	}
+	if converted.Blocks > 0 { // otherwise the pack had only deltas, or none were written
+		e.s.Index.Sizes.RecordDeltas(e.group.ID(), converted, e.deltaBytes)
+	}
+	e.s.Rewritten.Add(e.newBytes + e.deltaBytes)
 	e.s.Index.Sizes.RecordShrink(e.group.ID(), max(0, oldBytes-e.newBytes))
 	for no, list := range leaves {
 		if err := e.job.addHints(e.domain, no, list); err != nil {

@@ -152,13 +152,14 @@ func (d *digester) slot(m *index.Mover, frames *storepack.Reader, slot uint64, f
 
 // read returns the digest of a stored block, or the zero Digest if the block cannot be read.
 func (d *digester) read(frames *storepack.Reader, b *index.Block) index.Digest {
-	f, err := frames.Read(b.Loc.Ref)
-	if err != nil {
-		d.s.DamagedPacks.Note(b.Loc.Pack, err)
-		d.moved = d.moved || d.s.Index.Packs.Usage(b.Loc.Pack).Live == 0
-		return index.Digest{}
-	}
-	data, err := store.FrameBlock(f, b)
+	data, err := store.Content(b, func(ref storepack.Ref) (*storepack.Frame, error) {
+		f, err := frames.Read(ref)
+		if err != nil {
+			d.s.DamagedPacks.Note(ref.Pack, err)
+			d.moved = d.moved || d.s.Index.Packs.Usage(ref.Pack).Live == 0
+		}
+		return f, err
+	})
 	if err != nil {
 		return index.Digest{}
 	}

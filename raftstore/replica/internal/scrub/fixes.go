@@ -60,9 +60,9 @@ func (b *fixBatch) has(slot uint64, at index.Loc) bool {
 
 func (b *fixBatch) full() bool { return b.bytes >= store.BatchBytes }
 
-// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block first. It considers only the locations
+// collect adds the unreadable blocks of a slot whose leaves match content, which starts at block first. It considers only the blocks
 // that among accepts. It does not hold the work lock, so reading blocks, possibly from the bucket, does not delay new points.
-func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, among func(index.Loc) bool) error {
+func (k *pass) collect(b *fixBatch, slot uint64, first int, content []byte, among func(*index.Block) bool) error {
 	return k.withMover(func(m *index.Mover) error {
 		fixes, err := k.fixes(m, b.numbers, slot, first, content, among)
 		if err != nil || len(fixes) == 0 {
@@ -94,7 +94,7 @@ func (k *pass) withMover(f func(*index.Mover) error) error {
 }
 
 // fixes finds the unreadable blocks of a slot whose leaves match content, which starts at block first.
-func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte, among func(index.Loc) bool) (map[index.Loc]fix, error) {
+func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, content []byte, among func(*index.Block) bool) (map[index.Loc]fix, error) {
 	fixes := map[index.Loc]fix{}
 	for _, volume := range slices.Backward(numbers) { // the oldest entry comes last
 		entries, err := m.Entries(volume, slot)
@@ -105,7 +105,7 @@ func (k *pass) fixes(m *index.Mover, numbers []uint32, slot uint64, first int, c
 			for i := first; i < index.SlotBlocks && (i-first)*leaf.BlockSize < len(content); i++ {
 				b := &entries[e].Slot[i]
 				data := content[(i-first)*leaf.BlockSize : min((i-first+1)*leaf.BlockSize, len(content))]
-				if b.IsZero() || !among(b.Loc) || leaf.Of(data) != b.Leaf {
+				if b.IsZero() || !among(b) || leaf.Of(data) != b.Leaf {
 					continue
 				}
 				if _, err := k.read(b); !store.IsDamage(err) {
@@ -204,8 +204,15 @@ func (k *pass) addReferences(list *storepack.References, m *index.Mover, b *fixB
 	if err != nil || !k.s.Index.HasReferences() {
 		return err
 	}
+	var named [index.SlotBlocks]index.Loc // the last base that has got a reference
 	for _, e := range entries {
 		for i, block := range e.Slot {
+			if f, fixed := b.slots[slot][block.Base]; fixed && named[i] != block.Base {
+				named[i] = block.Base
+				at := to[block.Base]
+				list.Add(storepack.Address{Volume: volume, Point: index.BasePoint, Slot: slot, Index: uint8(i)},
+					storepack.BlockHead{Class: block.Class, Leaf: f.block.Leaf}, at.Ref, at.Block, 0)
+			}
 			f, fixed := b.slots[slot][block.Loc]
 			if !fixed || f.volume == volume && f.number == e.Number && int(f.block.Index) == i {
 				continue

@@ -46,9 +46,11 @@ func (s *Scrubber) checkOverwritten(ctx context.Context, o disk.Overwritten, unu
 			return err
 		}
 		for _, b := range blocks[:count] {
-			if !b.IsZero() && !seen[b.Loc.Ref] {
-				seen[b.Loc.Ref] = true
-				frames = append(frames, b.Loc.Ref)
+			for _, at := range b.Locs() {
+				if at != (index.Loc{}) && !seen[at.Ref] {
+					seen[at.Ref] = true
+					frames = append(frames, at.Ref)
+				}
 			}
 		}
 		if len(frames) >= checkFrames {

@@ -39,7 +39,7 @@ func (k *pass) repairRange(id ident.GroupID, v ident.VolumeID, off int64, conten
 	}
 	total := int64(0)
 	err = k.eachSlot(off, content, func(slot uint64, first int, part []byte) error {
-		if err := k.collect(b, slot, first, part, func(index.Loc) bool { return true }); err != nil || !b.full() {
+		if err := k.collect(b, slot, first, part, func(*index.Block) bool { return true }); err != nil || !b.full() {
 			return err
 		}
 		n, err := k.commit(b)
@@ -129,8 +129,8 @@ func (k *pass) queueRepair(x suspect, unreadable []badBlock, d Damage, v *scrubV
 	if slices.ContainsFunc(unreadable, func(b badBlock) bool { return !q.batch.has(x.Slot, b.at) }) {
 		var content []byte
 		content, err = k.fetch(x, v, p)
-		own := func(at index.Loc) bool { // another point may have other content with the same leaf
-			return slices.ContainsFunc(unreadable, func(b badBlock) bool { return b.at == at })
+		own := func(block *index.Block) bool { // another point may have other content with the same leaf
+			return slices.ContainsFunc(unreadable, func(b badBlock) bool { return b.at == block.Loc })
 		}
 		err = cmp.Or(k.collect(q.batch, x.Slot, x.first, content, own), err)
 	}
@@ -151,6 +151,7 @@ func (k *pass) finishRepairs() {
 		if left, err := k.unreadable(r.suspect); err != nil || len(left) > 0 {
 			for _, b := range left {
 				k.unresolved[b.at.Pack] = true
+				k.unresolved[b.base.Pack] = true
 			}
 			for _, d := range r.damage.only(left) {
 				k.addUnrepaired(d, cmp.Or(r.err, storeErr, err, errNoCopy))

@@ -29,12 +29,13 @@ func (s *Scrubber) Rescue(ctx context.Context, o disk.Overwritten) (needed range
 	if err != nil {
 		return nil, err
 	}
+	affected := func(b *index.Block) bool { return damaged[b.Loc.Pack] || damaged[b.Base.Pack] }
 	for first, count := range slotParts(o.Blocks) {
 		content := make([]byte, count*leaf.BlockSize)
 		if err := cmp.Or(ctx.Err(), o.ReadAt(content, int64(first)*leaf.BlockSize)); err != nil {
 			return nil, err
 		}
-		if err := k.collect(b, first/index.SlotBlocks, int(first%index.SlotBlocks), content, func(at index.Loc) bool { return damaged[at.Pack] }); err != nil {
+		if err := k.collect(b, first/index.SlotBlocks, int(first%index.SlotBlocks), content, affected); err != nil {
 			return nil, err
 		}
 		if b.full() {

@@ -1,6 +1,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -270,27 +271,34 @@ func (k *pass) check(s *index.Slot, i int) (n int, err error) {
 	return n, err
 }
 
-func (k *pass) block(b *index.Block) error {
-	if b.IsZero() {
+// block checks the frames that a block needs.
+func (k *pass) block(b *index.Block) (err error) {
+	for _, at := range b.Locs() {
+		if at != (index.Loc{}) {
+			err = cmp.Or(err, k.frame(at.Ref))
+		}
+	}
+	return err
+}
+
+func (k *pass) frame(ref storepack.Ref) error {
+	bad, there := k.bad[ref.Pack]
+	if there && !bad && (storepack.IsShared(ref.Pack) || ref.At < k.ends[ref.Pack]) { // a pack may be cut off between two frames
 		return nil
 	}
-	bad, there := k.bad[b.Loc.Pack]
-	if there && !bad && (storepack.IsShared(b.Loc.Pack) || b.Loc.At < k.ends[b.Loc.Pack]) { // a pack may be cut off between two frames
-		return nil
-	}
-	err, known := k.known[b.Loc.Ref]
+	err, known := k.known[ref]
 	if !known {
-		if _, err = k.read(b); k.keyMissing(err) {
+		if _, err = k.readFrame(ref); k.keyMissing(err) {
 			err = nil
 		}
-		k.known[b.Loc.Ref] = err
+		k.known[ref] = err
 		if store.IsDamage(err) {
-			k.noteRead(b.Loc.Pack, true)
-			if k.findable[b.Loc.Pack] == nil {
-				k.survey(b.Loc.Pack, true)
+			k.noteRead(ref.Pack, true)
+			if k.findable[ref.Pack] == nil {
+				k.survey(ref.Pack, true)
 			}
-			if !there && storepack.IsShared(b.Loc.Pack) { // the object was not listed yet, so the next scrub must check all of it
-				k.unresolved[b.Loc.Pack] = true
+			if !there && storepack.IsShared(ref.Pack) { // the object was not listed yet, so the next scrub must check all of it
+				k.unresolved[ref.Pack] = true
 			}
 		}
 	}
@@ -301,18 +309,20 @@ func (k *pass) block(b *index.Block) error {
 var errHidden = errors.New("the frame is behind a destroyed header")
 
 // read reads a block, bypassing the cache.
-func (k *pass) read(b *index.Block) ([]byte, error) {
-	if err := k.unusable[b.Loc.Pack]; err != nil {
+func (k *pass) read(b *index.Block) ([]byte, error) { return store.Content(b, k.readFrame) }
+
+func (k *pass) readFrame(ref storepack.Ref) (*storepack.Frame, error) {
+	if err := k.unusable[ref.Pack]; err != nil {
 		return nil, err
 	}
-	f, err := k.s.PackStore.ReadUncached(b.Loc.Ref)
+	f, err := k.s.PackStore.ReadUncached(ref)
 	if err != nil {
 		return nil, err
 	}
-	if found := k.findable[b.Loc.Pack]; found != nil && !found[b.Loc.Ref] && !k.listsOnly {
-		return nil, fmt.Errorf("%w: pack %d at %d: %w", storepack.ErrDamaged, b.Loc.Pack, b.Loc.At, errHidden)
+	if found := k.findable[ref.Pack]; found != nil && !found[ref] && !k.listsOnly {
+		return nil, fmt.Errorf("%w: pack %d at %d: %w", storepack.ErrDamaged, ref.Pack, ref.At, errHidden)
 	}
-	return store.FrameBlock(f, b)
+	return f, nil
 }
 
 // resolve translates the suspects into ranges of volumes and their points, and skips those that are no longer referenced. With
@@ -379,8 +389,8 @@ func (k *pass) add(d Damage) {
 
 // badBlock is an unreadable block.
 type badBlock struct {
-	off int64 // in its volume
-	at  index.Loc
+	off      int64 // in its volume
+	at, base index.Loc
 }
 
 // unreadable returns the suspect's blocks that are still in the index and still unreadable. Each block must be
@@ -395,16 +405,17 @@ func (k *pass) unreadable(x suspect) (bad []badBlock, err error) {
 	if err = errors.Join(err, r.Close()); err != nil || number != x.Number {
 		return nil, err
 	}
-	frames := map[storepack.Ref]error{} // each is read once
+	frames := map[[2]storepack.Ref]error{} // each combination is read once
 	for i, b := range s[x.first : x.first+x.count] {
 		if b.IsZero() {
 			continue
 		}
-		if _, read := frames[b.Loc.Ref]; !read {
-			_, frames[b.Loc.Ref] = k.read(&b)
+		needed := [2]storepack.Ref{b.Loc.Ref, b.Base.Ref}
+		if _, read := frames[needed]; !read {
+			_, frames[needed] = k.read(&b)
 		}
-		if frames[b.Loc.Ref] != nil {
-			bad = append(bad, badBlock{int64(x.Slot)*index.SlotBytes + int64(x.first+i)*leaf.BlockSize, b.Loc})
+		if frames[needed] != nil {
+			bad = append(bad, badBlock{int64(x.Slot)*index.SlotBytes + int64(x.first+i)*leaf.BlockSize, b.Loc, b.Base})
 		}
 	}
 	return bad, nil

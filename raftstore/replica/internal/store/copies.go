@@ -37,7 +37,7 @@ type Copies map[leaf.Leaf]index.Loc
 func NewCopies(frames []Frame) Copies {
 	c := Copies{}
 	for i := range frames {
-		if frames[i].BlockBytes() < sharedBytesMin {
+		if frames[i].BlockBytes() < sharedBytesMin || frames[i].Head.HasDeltas() {
 			continue
 		}
 		for _, k := range frames[i].Head.Blocks {

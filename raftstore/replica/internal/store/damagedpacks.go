@@ -102,11 +102,15 @@ func (d *DamagedPacks) Has(no uint32) bool {
 	return d.packs[no]
 }
 
-// IsLost reports whether a block is in a pack with known damage, and its frame cannot be read.
+// IsLost reports whether a block or its base is in a pack with known damage, and that frame cannot be read.
 func (d *DamagedPacks) IsLost(k *index.Block) bool {
-	if !d.Has(k.Loc.Pack) {
+	return d.isLost(k.Loc.Ref) || d.isLost(k.Base.Ref)
+}
+
+func (d *DamagedPacks) isLost(ref storepack.Ref) bool {
+	if !d.Has(ref.Pack) {
 		return false
 	}
-	_, err := d.s.PackStore.ReadUncached(k.Loc.Ref)
-	return IsDamage(err) && d.s.Index.Packs.Usage(k.Loc.Pack).Live > 0 // otherwise the block has just been moved
+	_, err := d.s.PackStore.ReadUncached(ref)
+	return IsDamage(err) && d.s.Index.Packs.Usage(ref.Pack).Live > 0 // otherwise the block has just been moved
 }

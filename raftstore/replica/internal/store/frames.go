@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weirstor/weir/intercept/ident"
+	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/index"
 	"github.com/weirstor/weir/raftstore/packs/storepack"
 )
@@ -135,7 +136,11 @@ const (
 type Block struct {
 	storepack.Address
 	index.Block
-	Bytes uint32 // see Frame.BlockBytes
+	Bytes    uint32 // see Frame.BlockBytes
+	OnlyBase bool   // no point has this content, but deltas need it
+
+	baseLeaf  leaf.Leaf // of a delta
+	candidate Base      // against which a whole block could become a delta
 }
 
 // blocks returns the blocks of p in the order of their addresses.
@@ -150,6 +155,9 @@ func (p Part) blocks() []Block {
 			if f.IsReference() {
 				k.Loc.Block = f.Positions[next]
 			}
+			if f.Head.HasDeltas() {
+				k.baseLeaf = f.Head.Deltas[next].Base
+			}
 			next++
 		}
 		out = append(out, k)
@@ -160,7 +168,7 @@ func (p Part) blocks() []Block {
 // LiveBlocks returns the blocks of p that some point still needs. It searches the slot's history under all numbers of its volume.
 func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Block, error) {
 	head, blocks := &p.Frame.Head, p.blocks()
-	var live uint16
+	var live, bases uint16
 	for _, volume := range numbers[head.Volume] {
 		entries, err := mover.Entries(volume, p.Slot)
 		if err != nil {
@@ -168,16 +176,28 @@ func LiveBlocks(mover *index.Mover, numbers map[uint32][]uint32, p Part) ([]Bloc
 		}
 		for e := range entries {
 			for i := range blocks {
-				if k := &blocks[i]; !k.IsZero() && entries[e].Slot[k.Index].Loc == k.Loc {
+				k := &blocks[i]
+				switch entry := &entries[e].Slot[k.Index]; {
+				case k.IsZero():
+				case entry.Loc == k.Loc:
 					live |= 1 << k.Index
+					k.Base = entry.Base
+				case entry.Base == k.Loc:
+					bases |= 1 << k.Index
 				}
 			}
 		}
 		if volume == head.Volume {
 			live |= p.Zero &^ nonZeroBlocks(entries, head.Point)
 		}
+		if len(numbers[head.Volume]) == 1 && !head.HasDeltas() { // a rebuild may not know the volume's other numbers
+			findCandidates(blocks, live&p.Data&^bases, entries)
+		}
 	}
-	return slices.DeleteFunc(blocks, func(k Block) bool { return live>>k.Index&1 == 0 }), nil
+	for i := range blocks {
+		blocks[i].OnlyBase = live>>blocks[i].Index&1 == 0
+	}
+	return slices.DeleteFunc(blocks, func(k Block) bool { return (live|bases)>>k.Index&1 == 0 }), nil
 }
 
 // nonZeroBlocks returns the mask of the blocks that are not zero in the oldest entry at or after number. If there is no such

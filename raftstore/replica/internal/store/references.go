@@ -169,6 +169,9 @@ func (s *Store) searchVolume(ctx context.Context, q Search, newest uint64, found
 				at.Index = uint8(i)
 				found.Add(at, storepack.BlockHead{Class: k.Class, Leaf: k.Leaf}, k.Loc.Ref, k.Loc.Block, k.Loc.Len/storepack.FrameBlocksMax)
 			}
+			if q.Packs[k.Base.Pack] && (older == nil || k.Base != older[i].Base) {
+				s.addBase(found, storepack.Address{Volume: at.Volume, Point: index.BasePoint, Slot: at.Slot, Index: uint8(i)}, &k)
+			}
 		}
 	}
 	err = s.Index.Each(q.From.volume, q.From.slot, func(slot, number uint64, entry *index.Slot) bool {
@@ -189,4 +192,17 @@ func (s *Store) searchVolume(ctx context.Context, q Search, newest uint64, found
 	})
 	list(nil)
 	return next, err
+}
+
+// addBase adds a reference for the base of a delta, unless neither of their frames can be read for its leaf.
+func (s *Store) addBase(found *storepack.References, at storepack.Address, k *index.Block) {
+	_, baseLeaf, err := readBase(k.Base, s.readFrame)
+	if err != nil {
+		f, err := s.readFrame(k.Loc.Ref)
+		if err != nil || int(k.Loc.Block) >= len(f.Deltas) {
+			return
+		}
+		baseLeaf = f.Deltas[k.Loc.Block].Base
+	}
+	found.Add(at, storepack.BlockHead{Class: k.Class, Leaf: baseLeaf}, k.Base.Ref, k.Base.Block, k.Base.Len/storepack.FrameBlocksMax)
 }

@@ -12,26 +12,6 @@ import (
 	"github.com/weirstor/weir/target"
 )
 
-// BlockData returns the leaf.BlockSize bytes of a non-zero block. The caller must not modify them.
-func (s *Store) BlockData(k *index.Block) ([]byte, error) {
-	f, err := s.PackStore.Read(k.Loc.Ref)
-	if err != nil {
-		s.DamagedPacks.Note(k.Loc.Pack, err)
-		return nil, err
-	}
-	return FrameBlock(f, k)
-}
-
-// FrameBlock returns the content of k from its frame, after checking that the frame has the expected leaf at that position.
-func FrameBlock(f *storepack.Frame, k *index.Block) ([]byte, error) {
-	i := int(k.Loc.Block)
-	if i >= len(f.Blocks) || f.Blocks[i].Leaf != k.Leaf {
-		return nil, fmt.Errorf("%w: pack %d at %d: block %d is not the one with leaf %016x", storepack.ErrDamaged, k.Loc.Pack,
-			k.Loc.At, i, uint64(k.Leaf))
-	}
-	return f.Block(i), nil
-}
-
 // View reads one volume at one point. It does not notice if the point is forgotten, so the caller must pin the point or check it
 // afterwards. It is safe for concurrent use.
 type View struct {
@@ -215,6 +195,9 @@ func (w *View) Prefetch(off, n int64) {
 			for i := want.first; i < want.end; i++ {
 				if k := &s[i]; !k.IsZero() && (i < part.first || i >= part.end) {
 					w.s.PackStore.Prefetch(k.Loc.Ref, int(k.Loc.Block))
+					if k.IsDelta() {
+						w.s.PackStore.Prefetch(k.Base.Ref, int(k.Base.Block))
+					}
 				}
 			}
 		}
@@ -225,30 +208,17 @@ func (w *View) Prefetch(off, n int64) {
 // ReadSlot fills p with the bytes of a slot, starting at offset at within the slot. off is the corresponding offset in the
 // volume, for error messages.
 func (s *Store) ReadSlot(slot *index.Slot, p []byte, at int, off int64) error {
-	var f *storepack.Frame
-	var ref storepack.Ref
+	r := slotReader{s: s}
 	for len(p) > 0 {
 		k := &slot[at/leaf.BlockSize]
 		in := at % leaf.BlockSize
 		n := min(len(p), leaf.BlockSize-in)
 		if k.IsZero() {
 			clear(p[:n])
-		} else if whole := s.readRun(slot, p, at, f != nil && ref == k.Loc.Ref); whole > 0 {
+		} else if whole := s.readRun(slot, p, at, k.IsDelta() || r.holds(k.Loc.Ref)); whole > 0 {
 			n = whole
-		} else {
-			var err error
-			if f == nil || ref != k.Loc.Ref {
-				if f, err = s.PackStore.Read(k.Loc.Ref); err != nil {
-					s.DamagedPacks.Note(k.Loc.Pack, err)
-					return ReadError(off, int64(n), err)
-				}
-				ref = k.Loc.Ref
-			}
-			data, err := FrameBlock(f, k)
-			if err != nil {
-				return ReadError(off, int64(n), err)
-			}
-			copy(p[:n], data[in:])
+		} else if err := r.read(k, p[:n], in); err != nil {
+			return ReadError(off, int64(n), err)
 		}
 		p, at, off = p[n:], at+n, off+int64(n)
 	}

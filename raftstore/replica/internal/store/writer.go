@@ -14,9 +14,10 @@ import (
 // stored. It is not safe for concurrent use.
 type Writer struct {
 	Builder storepack.Builder
-	Copies  Copies // nil: every block is written
+	Copies  Copies       // nil: every block is written
+	Deltas  *DeltaWriter // nil: deltas are written as whole blocks
 
-	Placed []Placement // the blocks with content that were added since Reset
+	Placed []Placement // the whole blocks that were added since Reset
 	Damage error       // the first reason why a block could not be read, and was skipped
 
 	s          *Store
@@ -56,35 +57,60 @@ func (w *Writer) Add(blocks []Block) error {
 			written = append(written, storepack.Block{Index: k.Index})
 			continue
 		}
-		data, err := w.source(&k.Block)
-		if IsDamage(err) {
+		data, err := w.addBlock(k)
+		switch {
+		case IsDamage(err):
 			w.Damage = cmp.Or(w.Damage, err)
-			continue
-		}
-		if err != nil {
+		case err != nil:
 			return err
-		}
-		p, err := w.place(k, data)
-		if err != nil {
-			return err
-		}
-		w.Placed = append(w.Placed, p)
-		if !p.Shared {
+		case data != nil:
 			written = append(written, storepack.Block{Index: k.Index, Class: k.Class, Leaf: k.Leaf, Data: data})
 		}
 	}
 	if len(written) > 0 {
 		w.write(blocks[0].Address, written, w.Placed[first:])
 	}
+	if w.Deltas != nil {
+		w.Deltas.endSlot()
+	}
 	return nil
 }
 
-func (w *Writer) write(a storepack.Address, blocks []storepack.Block, placed []Placement) {
-	if a.Volume != w.last.Volume || a.Point != w.last.Point || a.Slot <= w.last.Slot {
-		w.Builder.Start(a.Volume, a.Point)
+// addBlock places a non-zero block, and returns its content if that must be written whole.
+func (w *Writer) addBlock(k Block) ([]byte, error) {
+	if k.IsDelta() && w.Deltas != nil {
+		return nil, w.Deltas.keep(k, w.noting(w.reader.Read))
 	}
-	w.last = a
-	position := w.Builder.Add(a.Slot, blocks)
+	data, err := w.source(&k.Block)
+	if err != nil {
+		return nil, err
+	}
+	p, err := w.place(k, data)
+	switch {
+	case err != nil:
+		return nil, err
+	case p.Shared:
+		data = nil
+	case w.Deltas != nil && w.Deltas.convert(k, data, w.reader.Read) > 0:
+		delete(w.byLoc, k.Loc) // no other block can share a delta
+		delete(w.byLeaf, k.Leaf)
+		return nil, nil
+	}
+	w.Placed = append(w.Placed, p)
+	return data, nil
+}
+
+// addSlot adds the blocks of the slot at a to b. last is the address of the previous slot, and is updated.
+func addSlot(b *storepack.Builder, last *storepack.Address, a storepack.Address, blocks []storepack.Block) storepack.Position {
+	if a.Volume != last.Volume || a.Point != last.Point || a.Slot <= last.Slot {
+		b.Start(a.Volume, a.Point)
+	}
+	*last = a
+	return b.Add(a.Slot, blocks)
+}
+
+func (w *Writer) write(a storepack.Address, blocks []storepack.Block, placed []Placement) {
+	position := addSlot(&w.Builder, &w.last, a, blocks)
 	for i := range placed {
 		if !placed[i].Shared {
 			placed[i].position = position
@@ -101,16 +127,22 @@ func (w *Writer) source(k *index.Block) ([]byte, error) {
 	return w.read(k, w.reader.Read)
 }
 
-func (w *Writer) read(k *index.Block, read func(storepack.Ref) (*storepack.Frame, error)) ([]byte, error) {
-	if err := w.unreadable[k.Loc.Ref]; err != nil {
-		return nil, err
+func (w *Writer) read(k *index.Block, read ReadFrame) ([]byte, error) {
+	return Content(k, w.noting(read))
+}
+
+// noting returns a ReadFrame that remembers the frames for which read has failed.
+func (w *Writer) noting(read ReadFrame) ReadFrame {
+	return func(ref storepack.Ref) (*storepack.Frame, error) {
+		if err := w.unreadable[ref]; err != nil {
+			return nil, err
+		}
+		f, err := read(ref)
+		if err != nil {
+			w.unreadable[ref] = err
+		}
+		return f, err
 	}
-	f, err := read(k.Loc.Ref)
-	if err != nil {
-		w.unreadable[k.Loc.Ref] = err
-		return nil, err
-	}
-	return FrameBlock(f, k)
 }
 
 // Skipped reports whether a read of the frame has failed, so that some of its blocks may be missing from Placed.
@@ -175,4 +207,7 @@ func (w *Writer) Reset() {
 	w.Placed, w.resolved = w.Placed[:0], 0
 	clear(w.byLoc)
 	clear(w.byLeaf)
+	if w.Deltas != nil {
+		w.Deltas.reset()
+	}
 }
