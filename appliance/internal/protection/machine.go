@@ -66,7 +66,8 @@ type machine struct {
 	damageAllowed atomic.Bool                       // see Service.AllowDamage
 	inherited     atomic.Pointer[inheritedTracking] // for the next round only
 
-	copyWarnings []string // of the latest definition
+	copyWarnings []string    // of the latest definition
+	brokenLayout atomic.Bool // in the latest call of checkOldAgent
 
 	intact map[ident.VolumeID]bool // volumes that are known not to have changed since the last seal; guarded by mu
 }

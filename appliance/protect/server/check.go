@@ -109,7 +109,7 @@ func (inv inventory) report(ctx context.Context, h host.Host, paths []string, be
 	}
 	disks, err := inv.find(r.selection)
 	if err == nil {
-		err = inv.checkWhole(h, disks)
+		err = inv.checkWhole(h, "NAME", disks)
 	}
 	if err != nil {
 		return r, nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/server/host"
+	"github.com/weirstor/weir/target/shell"
 )
 
 // alternative is the advice for servers and disks that the agent cannot protect.
@@ -167,7 +168,7 @@ func (inv inventory) writableMounts(disks []host.Disk) (paths []string) {
 }
 
 // checkWhole returns an error if the disks have only a part of a mounted file system. Their copy would not be a recovery point.
-func (inv inventory) checkWhole(h host.Host, disks []host.Disk) error {
+func (inv inventory) checkWhole(h host.Host, machine string, disks []host.Disk) error {
 	var devices []string
 	for _, d := range disks {
 		devices = append(devices, d.Device)
@@ -180,7 +181,7 @@ func (inv inventory) checkWhole(h host.Host, disks []host.Disk) error {
 		lacking := slices.DeleteFunc(slices.Clone(m.Disks), func(device string) bool { return slices.Contains(devices, device) })
 		return api.Advise(fmt.Errorf("%w: the file system %s also lies on %s, which is not protected, so its copy would be unusable",
 			api.ErrConflict, m.Path, strings.Join(lacking, ", ")), "%s", api.Step("to protect all its disks, run on the server",
-			"weir protect server NAME --disk /dev/"+strings.Join(slices.Concat(devices, lacking), " --disk /dev/")))
+			"weir protect server "+shell.Word(machine)+" --disk /dev/"+strings.Join(slices.Concat(devices, lacking), " --disk /dev/")))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (s *source) inspect() (inventory, []host.Disk, error) {
 	}
 	disks, err := inv.find(s.selection)
 	if err == nil {
-		err = inv.checkWhole(s.host, disks)
+		err = inv.checkWhole(s.host, s.Machine, disks)
 	}
 	return inv, disks, err
 }

@@ -39,7 +39,7 @@ const serverPoll = 2 * time.Second
 // for its last round, and afterwards ends the grants of grantFailedOver.
 func (n nodeTasks) assistServers(ctx context.Context) {
 	type grant struct{ group, gateway string }
-	withdrawn := map[grant]uint64{} // the group's term
+	due := map[grant]bool{} // the server was seen at this node, so that an operator's later grant is left alone
 	for backoff.Sleep(ctx, serverPoll) == nil {
 		st, _, _ := n.Cluster.Latest()
 		gateways := describe.StandbyGateways(st, n.Proc.CertName)
@@ -51,8 +51,10 @@ func (n nodeTasks) assistServers(ctx context.Context) {
 			}
 			for _, gateway := range gateways {
 				key := grant{describe.UUID(g.GetGroup()), gateway}
-				if hasReturned(g, n.Proc.CertName, gateway) && withdrawn[key] != g.GetTerm() && n.grant(ctx, key.group, gateway, false) == nil {
-					withdrawn[key] = g.GetTerm()
+				if m := g.GetMachine(); m.GetKind() == api.SourceServer && m.GetLive().GetNode() == n.Proc.CertName {
+					due[key] = true
+				} else if due[key] && hasReturned(g, n.Proc.CertName, gateway) && n.grant(ctx, key.group, gateway, false) == nil {
+					delete(due, key)
 				}
 			}
 		}
