@@ -168,7 +168,7 @@ func TestPreparedServer(t *testing.T) {
 	d.createSnapshot("unprepared")
 	d.setPlan(time.Minute)
 	wants(t, d.weir("protect", "show", "db"), noDriver, cure)
-	wants(t, d.atNode(d.ctx, "recovery", "check", "shop"), noDriver, cure)
+	wants(t, d.atNode(d.ctx, "recovery", "check", "shop"), "cannot boot", noDriver, cure)
 
 	if out := d.execute("--prepare", cure); !strings.Contains(out, "rebuilt") || strings.Contains(out, "Warning") {
 		t.Error("want a rebuilt initramfs, and no warning")

@@ -179,9 +179,12 @@ func (inv inventory) checkWhole(h host.Host, machine string, disks []host.Disk) 
 			continue
 		}
 		lacking := slices.DeleteFunc(slices.Clone(m.Disks), func(device string) bool { return slices.Contains(devices, device) })
+		command := []string{"weir", "protect", "server", machine}
+		for _, device := range slices.Concat(devices, lacking) {
+			command = append(command, "--disk", "/dev/"+device)
+		}
 		return api.Advise(fmt.Errorf("%w: the file system %s also lies on %s, which is not protected, so its copy would be unusable",
-			api.ErrConflict, m.Path, strings.Join(lacking, ", ")), "%s", api.Step("to protect all its disks, run on the server",
-			"weir protect server "+shell.Word(machine)+" --disk /dev/"+strings.Join(slices.Concat(devices, lacking), " --disk /dev/")))
+			api.ErrConflict, m.Path, strings.Join(lacking, ", ")), "%s", api.Step("to protect all its disks, run on the server", shell.Join(command...)))
 	}
 	return nil
 }

@@ -18,10 +18,10 @@ func TestGrantsForServers(t *testing.T) {
 		{api.SourceVM, api.GatewayMoved, "", here, nil, true, false},
 		{api.SourceOther, api.GatewayMoved, "", here, nil, false, false},
 		{api.SourceServer, api.GatewayMoved, "", elsewhere, here, false, false},
-		{api.SourceServer, "online", rpc.SightingLeft, nil, here, false, false},
-		{api.SourceServer, "online", "", nil, here, false, true},
-		{api.SourceServer, "online", "", nil, elsewhere, false, false},
-		{api.SourceVM, "online", "", nil, here, false, false},
+		{api.SourceServer, "heard", rpc.SightingLeft, nil, here, false, false},
+		{api.SourceServer, "heard", "", nil, here, false, true},
+		{api.SourceServer, "heard", "", nil, elsewhere, false, false},
+		{api.SourceVM, "heard", "", nil, here, false, false},
 	} {
 		m := &rpc.MachineRecord{Kind: c.kind, Live: c.live, Former: []*rpc.MachinePlace{c.former}}
 		m.SetSighting("dr", c.sighting, nil)

@@ -16,12 +16,13 @@ type situation struct {
 	saves        bool // an undo snapshot is taken
 	running      bool
 	takenOver    bool
+	serverCopy   bool // the rounds know its disks by other names
 	haltError    error
 }
 
 func (q *request) situation() situation {
 	return situation{compareFirst: q.CompareFirst, incomplete: q.plan.Guarded || q.record.Torn, damaged: len(q.damaged) > 0, saves: q.save,
-		running: q.plan.Running, takenOver: q.record.Target.Returned, haltError: q.plan.HaltError}
+		running: q.plan.Running, takenOver: q.record.Target.Returned, haltError: q.plan.HaltError, serverCopy: len(q.machine.source.Names) > 0}
 }
 
 // whyNoBaseline returns why the restore cannot rely on its undo snapshot for the content of the images, or "".
@@ -33,6 +34,8 @@ func (s situation) whyNoBaseline() string {
 		return "--compare-first asks for that"
 	case s.incomplete:
 		return "an earlier restore is not complete"
+	case s.serverCopy:
+		return "the VM is the copy of a physical server"
 	case !s.saves:
 		return "without an undo snapshot, their content is not known"
 	}

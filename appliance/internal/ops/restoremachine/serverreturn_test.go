@@ -16,16 +16,16 @@ func TestWhenAServerMayReturn(t *testing.T) {
 		runs            bool
 		want, withLoss  string
 	}{
-		{"dr", "online", "left", "off", false, allowed, allowed},
-		{"dr", "online", "protected", "off", true, "copy is running", "copy is running"},
-		{"dr", "online", "left", "off", true, "copy is running", "copy is running"},
-		{"dr", "online", "protected", "off", false, "not yet sent", allowed},
-		{"dr", "online", "left", "running", false, "original server", "original server"},
+		{"dr", "heard", "left", "off", false, allowed, allowed},
+		{"dr", "heard", "protected", "off", true, "copy is running", "copy is running"},
+		{"dr", "heard", "left", "off", true, "copy is running", "copy is running"},
+		{"dr", "heard", "protected", "off", false, "not yet sent", allowed},
+		{"dr", "heard", "left", "running", false, "original server", "original server"},
 		{"dr", "silent", "left", "off", false, "unreachable", allowed},
 		{"dr", "silent", "protected", "off", true, "unreachable", allowed},
 		{"gw1", "moved", "left", "off", false, "no gateway protects", allowed},
-		{"gw1", "online", "left", "running", false, allowed, allowed},
-		{"gw1", "online", "off", "off", false, "no gateway protects", allowed},
+		{"gw1", "heard", "left", "running", false, allowed, allowed},
+		{"gw1", "heard", "off", "off", false, "no gateway protects", allowed},
 	} {
 		m := &rpc.MachineRecord{Live: &rpc.MachinePlace{Running: c.runs}}
 		m.SetSighting("dr", c.standby, nil)

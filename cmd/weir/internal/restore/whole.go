@@ -3,22 +3,18 @@ package restore
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/client"
-	"github.com/weirstor/weir/classify/fs/layout"
+	"github.com/weirstor/weir/appliance/transfer/export"
 )
 
 // checkWhole refuses to restore only some of the disks that belong together.
 func checkWhole(ctx context.Context, d *client.Client, group, point string, plan *api.MachineRestored) error {
-	var all []layout.Disk
 	var kept []string
 	for _, disk := range plan.Disks {
-		view := pointView{ctx, d, group, point, api.MachineVolume(plan.Machine, disk.Name)}
-		all = append(all, layout.Disk{View: view, Name: disk.Name, Size: disk.Size})
 		if disk.Action == api.RestoreKeep {
 			kept = append(kept, disk.Name)
 		}
@@ -29,7 +25,7 @@ func checkWhole(ctx context.Context, d *client.Client, group, point string, plan
 	if plan.AdoptedFrom != "" {
 		return errPartial("a server returns from the standby site only with all its disks", kept)
 	}
-	sets, err := layout.FindSets(all)
+	sets, err := export.FindSets(ctx, d, group, point, *plan)
 	if err != nil {
 		plan.Notes = append(plan.Notes, fmt.Sprintf("check that no array or volume group continues on the other disks, because Weir cannot: %v", err))
 	}
@@ -37,7 +33,7 @@ func checkWhole(ctx context.Context, d *client.Client, group, point string, plan
 }
 
 // checkSets refuses a restore that would overwrite some disks of a set, and keep others.
-func checkSets(sets []layout.Set, kept []string) error {
+func checkSets(sets []export.Set, kept []string) error {
 	for _, s := range sets {
 		missing := slices.DeleteFunc(slices.Clone(s.Disks), func(name string) bool { return !slices.Contains(kept, name) })
 		if len(missing) > 0 && len(missing) < len(s.Disks) {
@@ -50,21 +46,4 @@ func checkSets(sets []layout.Set, kept []string) error {
 func errPartial(why string, missing []string) error {
 	return api.Advise(fmt.Errorf("%w: %s; nothing was changed", api.ErrConflict, why),
 		"add --disk %s=DEVICE; if the server has no such disk any more, name a file of its size", strings.Join(missing, "=DEVICE --disk "))
-}
-
-// pointView reads a volume of a recovery point through the gateway.
-type pointView struct {
-	ctx                  context.Context
-	gateway              *client.Client
-	group, point, volume string
-}
-
-func (v pointView) ReadAt(p []byte, off int64) error {
-	content, err := v.gateway.PointContent(v.ctx, v.group, v.point, v.volume, off, int64(len(p)))
-	if err != nil {
-		return err
-	}
-	defer content.Close()
-	_, err = io.ReadFull(content, p)
-	return err
 }
