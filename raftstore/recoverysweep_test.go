@@ -28,8 +28,7 @@ import (
 	"github.com/weirstor/weir/tests/testenv"
 )
 
-// sharedStore is a lone node n1 with snapshots of two groups that share blocks, and later edit them. It has no standby disk
-// that could repair them.
+// sharedStore is a lone node n1 with snapshots of two groups that share blocks. It has no standby disk that could repair them.
 type sharedStore struct {
 	t         *testing.T
 	c         *testCluster
@@ -49,7 +48,7 @@ type writtenSnapshot struct {
 
 const sharedBytes = 128 << 10
 
-// The third snapshots have an edit in each of the shared blocks in this range.
+// The edited snapshots have a change in each of the shared blocks in this range.
 const (
 	editsFrom = 16 << 10
 	editsTo   = 80 << 10
@@ -79,10 +78,23 @@ func (c *testCluster) awaitDeltas() {
 	})
 }
 
+// addDeltas adds the edited snapshots to a stopped node.
+func (s *sharedStore) addDeltas() {
+	s.c.start("n1")
+	for i, g := range s.gateways {
+		for off := int64(editsFrom); off < editsTo; off += leaf.BlockSize {
+			g.Write(noise(uint64(off)+uint64(i), 512), off)
+		}
+		s.snapshot(g, "edited")
+	}
+	s.c.awaitDeltas()
+	s.c.stop("n1")
+}
+
 // mayBeLost reports whether the damage has hit a block with this content, its delta or its base.
 func (s *sharedStore) mayBeLost(w writtenSnapshot, off int64) bool {
 	block := w.content[off:][:leaf.BlockSize]
-	if edited := w.name == "third" && off >= editsFrom && off < editsTo; edited {
+	if edited := w.name == "edited" && off >= editsFrom && off < editsTo; edited {
 		return s.hitDeltas || bytes.Contains(s.destroyed, block[512:])
 	}
 	return !leaf.IsZero(block) && bytes.Contains(s.destroyed, block)
@@ -90,12 +102,6 @@ func (s *sharedStore) mayBeLost(w writtenSnapshot, off int64) bool {
 
 // newSharedStore returns the store with its node stopped.
 func newSharedStore(t *testing.T, withBucket bool) *sharedStore {
-	s := startSharedStore(t, withBucket)
-	s.c.stop("n1")
-	return s
-}
-
-func startSharedStore(t *testing.T, withBucket bool) *sharedStore {
 	s := &sharedStore{t: t, c: newTestCluster(t)}
 	s.c.real = true
 	if withBucket {
@@ -124,12 +130,10 @@ func startSharedStore(t *testing.T, withBucket bool) *sharedStore {
 		s.snapshot(g, "second")
 		g.Write(make([]byte, 8<<10), 0)
 		g.Write(noise(uint64(5+i), 8<<10), 100<<10)
-		for off := int64(editsFrom); off < editsTo; off += leaf.BlockSize {
-			g.Write(noise(uint64(off)+uint64(i), 512), off)
-		}
 		s.snapshot(g, "third")
 	}
 	s.settle()
+	s.c.stop("n1")
 	return s
 }
 
@@ -388,11 +392,10 @@ func TestRecoveryDamageSweep(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%s/%s", j.step, strings.Trim(j.part, "/."), j.how), func(t *testing.T) {
 				outcome := damagetest.Failed
 				defer func() { counts.Add(outcome) }()
-				s := startSharedStore(t, j.withBucket)
+				s := newSharedStore(t, j.withBucket)
 				if !j.withBucket {
-					s.c.awaitDeltas()
+					s.addDeltas()
 				}
-				s.c.stop("n1")
 				s.damage(j.part, j.how, (seed+uint64(i))%2 == 1, rand.New(rand.NewPCG(seed, uint64(i))), sectors)
 				node, result := s.follow(j.step)
 				if j.withBucket && (j.how == damagetest.Flip || j.how == damagetest.Zero) {
