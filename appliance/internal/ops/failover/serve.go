@@ -61,6 +61,9 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 		}
 	}
 	if err := s.checkAndExecute(ctx, pending, in.FailoverGroupsRequest); err != nil {
+		if errors.Is(err, api.ErrConflict) && servedMeanwhile(ctx, all) {
+			return s.serve(ctx, b, in)
+		}
 		return nil, err
 	}
 	out := s.results(ctx, b)
@@ -79,6 +82,21 @@ func (s *Coordinator) serve(ctx context.Context, b batch, in batchRequest) ([]ap
 		out[i].Live = new(describe.Place(v.group.GetMachine().GetLive()))
 	})
 	return out, errors.Join(errs...)
+}
+
+// servedMeanwhile reads the groups again, and reports whether a gateway has just carried out the order of an interrupted attempt, while
+// the others are still fenced.
+func servedMeanwhile(ctx context.Context, all []*serving) (served bool) {
+	for _, v := range all {
+		if v.stage != stageFailover {
+			continue
+		}
+		if v.refresh(ctx) != nil || !v.staysServed() && !describe.FailedOver(v.group) {
+			return false
+		}
+		served = served || v.staysServed()
+	}
+	return served
 }
 
 // handOver gives a group that has left its home to the chosen gateway, and returns when hosts can attach its volumes.
