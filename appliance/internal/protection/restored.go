@@ -65,3 +65,10 @@ func (c *checkRecord) comparingSoon() bool {
 	damaged := slices.ContainsFunc(c.Unverified, func(d unverifiedDisk) bool { return d.Damaged })
 	return !damaged && slices.ContainsFunc(c.Coverage, func(have coverage) bool { return have.Urgent })
 }
+
+// reportComparedSoon logs the end of that comparison, as after a failback. Unverified disks have events of their own.
+func (m *machine) reportComparedSoon(before *checkRecord) {
+	if ended := before.comparingSoon() && !m.checks.Load().comparingSoon(); ended && len(before.Unverified) == 0 {
+		m.sys.Event("info", "machine.compared", "machine "+m.name+" was compared with its copy after its restore, and they are equal")
+	}
+}

@@ -407,8 +407,12 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if err != nil {
 		return api.SealedRound{}, err
 	}
+	before := m.checks.Load()
 	if err := errors.Join(m.noteCheckedLocked(r, in.Checked), m.settleUnverifiedLocked(r)); err != nil { // the round is a point all the same
 		m.log.Warn("the progress of the comparison is not stored yet", "machine", m.name, "error", err)
+	}
+	if sealed.Compare == "" {
+		m.reportComparedSoon(before)
 	}
 	for _, disk := range removed {
 		m.sys.Event("warning", "machine.disk_removed", m.removedText(disk))
