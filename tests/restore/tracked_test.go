@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/admin/calls"
@@ -77,6 +78,17 @@ func (s trackedSite) bytesRead() (n int64) {
 	return n
 }
 
+// settledBytesRead is bytesRead once the reads for earlier rounds and exports have ended.
+func (s trackedSite) settledBytesRead() (n int64) {
+	testenv.Until(s.t, "the gateway is idle", func() bool {
+		before := s.bytesRead()
+		time.Sleep(time.Second)
+		n = s.bytesRead()
+		return n-before < 1<<20
+	})
+	return n
+}
+
 func (s trackedSite) recordHas(member string) bool {
 	return slices.ContainsFunc(s.records(), func(name string) bool {
 		content, _ := os.ReadFile(name)
@@ -116,7 +128,7 @@ func (s trackedSite) restoreChanges(in api.MachineRestore) api.MachineRestored {
 	s.t.Helper()
 	var read, halting, fetched atomic.Int64
 	var written atomic.Bool
-	before := s.bytesRead()
+	before := s.settledBytesRead()
 	s.link.hook.Store(new(func() {
 		if s.recordHas("resume") {
 			halting.CompareAndSwap(0, s.link.down.Load())
