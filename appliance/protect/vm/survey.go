@@ -38,3 +38,9 @@ func Check(ctx context.Context, c Config, mayLock bool) (Survey, error) {
 	}
 	return out, nil
 }
+
+// RoundWouldLock reports whether a requested round would keep a parked VM from starting.
+func RoundWouldLock(ctx context.Context, c Config) bool {
+	inv, err := (&Source{config: c}).inspect(ctx)
+	return errors.Is(err, protect.ErrParked) && inv.exclusive()
+}

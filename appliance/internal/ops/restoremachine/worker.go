@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/internal/group"
+	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/transfer/vmrestore"
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/target/backoff"
@@ -118,7 +119,9 @@ func (s *Service) copyRestored(ctx context.Context, r record) error {
 	}
 	defer g.ExpectRestored(r.Number)()
 	s.pause(ctx, r, 0)
-	if last := s.awaitRound(ctx, g, !r.ofServer()); last != nil {
+	source, _ := s.vms.Source(r.Machine)
+	request := !r.ofServer() && !vm.RoundWouldLock(ctx, source) // the operator starts the VM next
+	if last := s.awaitRound(ctx, g, request); last != nil {
 		_ = awaitCounted(ctx, g, ident.Seq(last.End)) // the group's status reports a failure
 	}
 	return ctx.Err()
