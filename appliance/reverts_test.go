@@ -183,7 +183,7 @@ func TestRevertStopsHalfWay(t *testing.T) {
 		t.Errorf("a point of it: %v", err)
 	}
 	advice := s.overview.Health().Action
-	s.revert(api.RevertRequest{Volume: "a", Point: advice[strings.LastIndex(advice, "@")+1:]})
+	s.revert(api.RevertRequest{Volume: "a", Point: advice[strings.LastIndex(advice, "--at ")+len("--at "):]})
 	s.shows("new", "new")
 	s.noMixture()
 }
