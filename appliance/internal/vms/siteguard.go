@@ -92,7 +92,9 @@ func (p *pass) siteGuardReason(ctx context.Context, g guard, d vm.Details) (stri
 		return "", err
 	}
 	reason := func(m *rpc.MachineRecord) string {
-		if own := p.machineOf(g.VM); d.State == vm.Missing || isLiveCopy(m, p.self, d.Disks) || own != "" && (own != p.localName(seen) || p.entryOf(seen) == nil) {
+		own := p.machineOf(g.VM)
+		inOtherGroup := own != "" && (own != p.localName(seen) || p.entryOf(seen) == nil)
+		if d.State == vm.Missing || isLiveCopy(m, p.self, d.Disks) || inOtherGroup {
 			return ""
 		}
 		return forbidden(m, seen.GetGatewayName(), p.self)
