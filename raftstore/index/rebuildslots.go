@@ -103,7 +103,10 @@ func parseChange(k, v []byte) (change, error) {
 	}
 	c := change{volume: binary.BigEndian.Uint32(k[1:]), slot: binary.BigEndian.Uint64(k[5:]), number: binary.BigEndian.Uint64(k[13:])}
 	c.ref = storepack.Ref{Pack: binary.BigEndian.Uint32(k[22:]), At: binary.BigEndian.Uint32(k[26:]), Len: binary.LittleEndian.Uint32(v)}
-	c.data, c.zero, c.first, c.heads = binary.LittleEndian.Uint16(v[4:]), binary.LittleEndian.Uint16(v[6:]), v[8]&^flagUnreadable, v[frameValueFixed:]
+	c.data = binary.LittleEndian.Uint16(v[4:])
+	c.zero = binary.LittleEndian.Uint16(v[6:])
+	c.first = v[8] &^ flagUnreadable
+	c.heads = v[frameValueFixed:]
 	c.origin = origin{rank(k[21]), v[8]&flagUnreadable != 0, leaf.Leaf(binary.LittleEndian.Uint64(v[9:]))}
 	if len(c.heads) != 9*bits.OnesCount16(c.data) {
 		return change{}, fmt.Errorf("%w: frame record with %d bytes for mask %04x", ErrDamaged, len(c.heads), c.data)
