@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/weirstor/weir/target/shell"
@@ -51,10 +52,10 @@ func (e Elsewhere) Action() string {
 		return Step("to protect the machine again, run this at the gateway of the host where it runs", e.Command())
 	}
 	if e.Holder != "" && e.Machine == "" {
-		return Step("to bring the volumes home, run this on a provider node", Served{Home: e.From}.FailbackCommand())
+		return Step("to bring the volumes home, run this on "+e.ReturnPlace(), e.ReturnCommand())
 	}
 	if e.Holder != "" {
-		return Step("to bring the machines back, run this with the address of "+e.Holder, "weir migrate failback"+group+" --from ADDRESS")
+		return Step("to bring the server home, run this on "+e.ReturnPlace(), e.ReturnCommand())
 	}
 	protect := Steps(Step("to protect the machines again, run this on a gateway that can reach their disks", e.Command()), ProtectorAdvice)
 	if e.FailedOver {
@@ -64,6 +65,34 @@ func (e Elsewhere) Action() string {
 	return Steps(protect,
 		Step("to undo the move and discard what they have written since, stop them and run this on the old gateway", "weir group takeover"+group))
 }
+
+// isServer reports whether the group is known to be the copy of a physical server. VM is set only together with FailedOver.
+func (e Elsewhere) isServer() bool { return e.Machine != "" && e.FailedOver && !e.VM }
+
+// ReturnCommand returns the command that brings the machines home, once a gateway protects them at the standby site.
+func (e Elsewhere) ReturnCommand() string {
+	if e.isServer() {
+		_, group, _ := strings.Cut(e.From, "/")
+		return ServerReturnCommand(group)
+	}
+	return FailbackScope{Machine: cmp.Or(e.Machine, e.From)}.Command()
+}
+
+// ReturnPlace says where to run ReturnCommand.
+func (e Elsewhere) ReturnPlace() string {
+	if e.isServer() {
+		return ServerReturnPlace
+	}
+	return "a provider node"
+}
+
+// ServerReturnCommand returns the command that brings the physical server of a group home.
+func ServerReturnCommand(group string) string {
+	return "weir restore " + shell.Word(UnqualifiedName(group)) + " --at latest --disk NAME=DEVICE"
+}
+
+// ServerReturnPlace says where to run ServerReturnCommand.
+const ServerReturnPlace = "a rescue system on the server, once its copy is shut down"
 
 // Command returns the command that protects the machines again, for callers that do not know the disks.
 func (e Elsewhere) Command() string {

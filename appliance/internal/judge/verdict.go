@@ -171,7 +171,7 @@ func (j *judgement) adviseReturn() {
 		if out.Kind == api.SourceVM || describe.Served(j.Cluster) {
 			j.setNext(j.recoveryCommand("failback"), out.Live.Where())
 		} else if out.Kind == api.SourceServer && out.Protector != "" {
-			j.setNext("weir restore "+shell.Word(api.UnqualifiedName(j.Group.Name))+" --at latest --disk NAME=DEVICE", "a rescue system on the server, once its copy is shut down")
+			j.setNext(api.ServerReturnCommand(j.Group.Name), api.ServerReturnPlace)
 		} else if out.Kind == "" {
 			j.setNext(out.Next, out.Live.Where())
 		}

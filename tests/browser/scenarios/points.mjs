@@ -139,7 +139,7 @@ await scenario(async () => {
     await page.locator("#after-move summary").click();
     await sees(page, "#act", "Nothing protects the machines there");
     await sees(page, "#c-protect", "destination.raw");
-    await sees(page, "#act", "weir migrate failback");
+    await sees(page, "#c-back", "weir failback");
     await accessible(page, "migration-done");
   });
 

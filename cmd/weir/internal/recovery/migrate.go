@@ -70,7 +70,7 @@ func startMigrationCommand(r *cli.Remote) *cobra.Command {
 	f := c.Flags()
 	f.BoolVar(&wait, "wait", false, "wait until the destination has caught up; if the command is interrupted, the migration continues")
 	f.BoolVar(&in.Instant, "instant", false, "start the machine at the destination on a clone, which fills its disks in the background")
-	f.BoolVar(&in.Handover, "handover", false, "hand the group over to another gateway, which runs weir migrate failback or weir group restore --from")
+	f.BoolVar(&in.Handover, "handover", false, "hand the group over to another gateway, which runs weir group restore --from")
 	f.StringVar(&in.Node, "node", "", "with --instant: the `NODE` that serves the clone (default: any that is online)")
 	f.StringArrayVar(&places, "place", nil, "`VOLUME=PATH` of the block device or new file on that node that becomes the volume's disk")
 	return c
@@ -130,9 +130,9 @@ func showMigration(p *output.Printer, m api.Migration) {
 		p.Line("  nothing protects it there; to protect it again, run this on a gateway that can reach the disks:")
 		p.Line("    %s", m.Protect)
 		p.Line("  %s", api.ProtectorAdvice)
-		p.Line("  to bring it back, run:")
-		p.Line("    weir migrate failback%s", group)
-		p.Line("  or, to discard what it writes there:")
+		p.Line("  to bring it back afterwards, run this on a provider node:")
+		p.Line("    %s", api.FailbackScope{Machine: m.Group}.Command())
+		p.Line("  or, to discard what it writes there, run this here:")
 		p.Line("    weir group takeover%s", group)
 	}
 }
