@@ -120,7 +120,7 @@ func (m *Machine) setCards(s *Settings, cards []api.NetworkCard) error {
 		for _, listener := range listenAddresses(cfg) {
 			host, _, _ := net.SplitHostPort(listener)
 			if _, moves := moved[host]; moves && !net.ParseIP(host).IsLoopback() {
-				return refuse("cards", "the %s service listens at %s; first change that address to 0.0.0.0 in its settings", role, listener)
+				return refuse("cards", "the service weir-%s listens at %s; first change that address to 0.0.0.0 in its settings", role, listener)
 			}
 		}
 		host, port, _ := net.SplitHostPort(cfg.Advertise)

@@ -121,10 +121,10 @@ func (m *Machine) awaitRoles(ctx context.Context, verb string, roles ...string) 
 	for _, role := range roles {
 		err := m.Run(limited, "systemctl", verb, service.Role(role).Unit())
 		if err != nil && limited.Err() != nil {
-			return refuse("", "the %s service did not start within %v", role, startTimeout)
+			return refuse("", "the service weir-%s did not start within %v", role, startTimeout)
 		}
 		if err != nil {
-			return refuse("", "the %s service did not start: %s", role, cmp.Or(m.exitMessage(ctx, role), err.Error()))
+			return refuse("", "the service weir-%s did not start: %s", role, cmp.Or(m.exitMessage(ctx, role), err.Error()))
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ const adminRole = string(auth.Admin)
 func (m *Machine) atRole(role string, call func(*client.Client) error) error {
 	daemon, err := client.New(client.Options{Data: m.DataDir(role)})
 	if err != nil {
-		return fmt.Errorf("the %s service is not running", role)
+		return fmt.Errorf("the service weir-%s is not running", role)
 	}
 	defer daemon.Close()
 	return call(daemon)

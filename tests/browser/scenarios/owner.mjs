@@ -193,15 +193,15 @@ const tasks = {
   async "use the System page"() {
     await visit("/system");
     if (!(await page.getByLabel("Latest log entries").inputValue()).includes("weir")) throw new Error("the log is empty");
-    for (const name of ["Download backup of up", "Download support bundle of up"]) {
+    for (const name of ["Download backup of Weir", "Download support bundle of Weir"]) {
       const [download] = await Promise.all([page.waitForEvent("download"), page.getByText(name).click()]);
       if (statSync(await download.path()).size < 1000) throw new Error(name + " gives an empty file");
     }
     await fill("MTU", "9000");
     await press("Save network");
     await sees(page, "#health", "has succeeded");
-    await fill("Settings of up", "admin: 0.0.0.0:8480\nadmin_tls_cert: /absent\nadmin_tls_key: /absent\n");
-    await press("Save and restart up");
+    await fill("Settings of Weir", "admin: 0.0.0.0:8480\nadmin_tls_cert: /absent\nadmin_tls_key: /absent\n");
+    await press("Save and restart Weir");
     await awaitRestart();
     await logIn();
     await sees(page, "#health", "previous settings stay in force");

@@ -61,7 +61,7 @@ await scenario(async () => {
   await step("a service that cannot start returns its error", page, async () => {
     await field("Join token").fill(token);
     await press("Set up");
-    await sees(page, "[role=alert]", /gateway service did not start.*in use/);
+    await sees(page, "[role=alert]", /service weir-gateway did not start.*in use/);
     await ask("free the port");
   });
   await step("a static address is tried before it is saved", page, async () => {
