@@ -119,7 +119,7 @@ func TestCutoverNamesAttachedHosts(t *testing.T) {
 	if m, _ := d.Client.Migration(ctx, api.DefaultGroup); err == nil || !bytes.Contains(out, []byte(named)) || m.State != "following" {
 		t.Fatalf("at a terminal: %v, in state %s\n%s", err, m.State, out)
 	}
-	out, err = exec.CommandContext(ctx, "sh", "-c", cutover+" --json >/dev/null").CombinedOutput()
+	out, err = exec.CommandContext(ctx, "sh", "-c", cutover+" >/dev/null").CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("warning: "+named)) {
 		t.Errorf("in a script: %v\n%s", err, out)
 	}

@@ -66,6 +66,9 @@ func TestPostgresMoves(t *testing.T) {
 	if err := json.Unmarshal([]byte(weir(t, ctx, d, "migrate", "cutover", "--json")), &m); err != nil {
 		t.Fatal(err)
 	}
+	if len(m.Hosts) != 1 {
+		t.Errorf("the result does not name the attached guest: %+v", m.Hosts)
+	}
 	stage("cut over")
 	out, err := image.Run(ctx, guest.Config{Output: &progressLog{t: t, source: "guest"}, Script: postgresDestination, Args: []string{"-drive", "file=" + disk + ",if=virtio,format=raw,cache=none"}})
 	stage("the destination has booted, recovered and checked its database")

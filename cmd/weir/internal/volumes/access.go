@@ -52,7 +52,7 @@ func accessCommand(r *cli.Remote) *cobra.Command {
 			}
 			a.Protocols, a.Warning = nil, ""
 			a, err = d.SetAccess(c.Context(), args[0], a)
-			warnOfBypass(c, args[0], a)
+			warnOfBypass(c, r, args[0], a)
 			return a, err
 		}, showAccess),
 	}
@@ -75,15 +75,15 @@ func showAccessCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{Use: "show VOLUME", Short: "Show the access rules of a volume", Args: cobra.ExactArgs(1),
 		RunE: cli.Call(r, func(c *cobra.Command, d *client.Client, args []string) (api.Access, error) {
 			a, err := d.Access(c.Context(), args[0])
-			warnOfBypass(c, args[0], a)
+			warnOfBypass(c, r, args[0], a)
 			return a, err
 		}, showAccess)}
 	cli.AddWatch(c)
 	return c
 }
 
-func warnOfBypass(c *cobra.Command, volume string, a api.Access) {
-	if a.Warning != "" {
+func warnOfBypass(c *cobra.Command, r *cli.Remote, volume string, a api.Access) {
+	if a.Warning != "" && !r.JSON { // the JSON has the warning
 		fmt.Fprintln(c.ErrOrStderr(), api.Step("warning: "+a.Warning+". To close that protocol, run", api.RequireAuthCommand(volume)))
 	}
 }
