@@ -68,14 +68,23 @@ func rollingUpgrade(t *testing.T, old, gateway string) {
 			c.restartAt(t, ctx, name, c.nodes[name].Args)
 		}
 	})
+	if err := c.checkLevel(t, ctx); err != nil {
+		t.Error(err)
+	}
+}
+
+// checkLevel returns nil if the cluster has enabled the feature level of this build.
+func (c *cluster) checkLevel(t *testing.T, ctx context.Context) error {
 	f, err := os.Open(filepath.Join(c.dir, c.leader(t, ctx), "provider", consensus.GroupNotes))
 	if err != nil {
-		t.Fatal(err)
+		return err
 	}
 	defer f.Close()
-	if s, err := meta.Restore(f); err != nil || s.Level() != members.Level {
-		t.Errorf("the level of this build is not in force: %v", err)
+	s, err := meta.Restore(f)
+	if err == nil && s.Level() != members.Level {
+		return fmt.Errorf("the cluster has feature level %d, want %d", s.Level(), members.Level)
 	}
+	return err
 }
 
 // TestAllAddressesChange restarts three nodes at new addresses, one at a time under a stamped load. In the end no configured address is

@@ -1,0 +1,187 @@
+package system
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/weirstor/weir/admin/api"
+	"github.com/weirstor/weir/appliance/machine/virt/virttest"
+	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
+	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/harness/releasetest"
+	"github.com/weirstor/weir/tests/testenv"
+)
+
+// TestDowngrade goes back to the latest release in each of the ways of upgrade.md, and then upgrades again.
+//
+//weir:full-only
+func TestDowngrade(t *testing.T) {
+	releases := harness.Releases()
+	old := releasetest.Binary(t, releases[len(releases)-1])
+
+	t.Run("in place", func(t *testing.T) {
+		s := startUpgradedSite(t, old, nodeNames)
+		s.stop()
+		s.startWith(old)
+		s.expectSnapshots("released", "upgraded")
+		s.workAndUpgrade()
+	})
+	t.Run("from copies", func(t *testing.T) {
+		s := startUpgradedSite(t, old, nodeNames)
+		s.stop()
+		for _, node := range s.cluster.nodes {
+			s.must(os.Rename(node.Data, node.Data+".newer"))
+			s.must(os.Rename(node.Data+".before", node.Data))
+		}
+		s.startWith(old)
+		s.resolveConflicts()
+		s.expectSnapshots("released")
+		s.workAndUpgrade()
+	})
+	t.Run("with an empty node", func(t *testing.T) {
+		s := startUpgradedSite(t, old, nodeNames[:1])
+		s.stop()
+		data := s.cluster.nodes[nodeNames[0]].Data
+		s.must(os.Rename(data, data+".newer"))
+		s.must(os.Rename(s.standby, s.standby+".newer"))
+		s.must(os.Mkdir(s.standby, 0o700))
+		run(t, s.ctx, old, "backup", "restore", "--data", data, data+".tar")
+		s.startWith(old)
+		s.workAndUpgrade()
+	})
+}
+
+// upgradedSite has the attached volume "a" and the VM "web", which has no local copy. Both have standby disks.
+type upgradedSite struct {
+	*protectedVM
+	t         *testing.T
+	cluster   *cluster
+	standby   string
+	blocks    int // written to the volume
+	snapshots map[string]siteWrites
+}
+
+// siteWrites counts the writes to the volume and to the VM.
+type siteWrites struct {
+	blocks int
+	vm     uint64
+}
+
+// startUpgradedSite uses a site with the binary old, saves each node as DATA.tar and DATA.before, and then uses the site with this build.
+func startUpgradedSite(t *testing.T, old string, nodes []string) *upgradedSite {
+	testenv.Need(t, "qemu-io")
+	ctx := testContext(t, 8*time.Minute)
+	c := &cluster{dir: t.TempDir(), names: nodes, binary: old}
+	c.start(t, ctx)
+	s := &upgradedSite{t: t, cluster: c, standby: t.TempDir(), snapshots: map[string]siteWrites{}}
+	s.protectedVM = newVMBeside(t, ctx, c.gateway, vmtest.Options{Libvirt: virttest.Start(t), Size: 16 << 20})
+	s.protect("web", "--standby", s.standby, "--node", nodes[0], "--local-copy", "none")
+	s.weir("disk", "add", "a", "raw", filepath.Join(s.standby, "a.raw"), "--node", nodes[0])
+	s.awaitFirstCopy()
+	s.work("released")
+
+	s.stop()
+	for _, node := range c.nodes {
+		run(t, ctx, old, "backup", "config", "--data", node.Data, node.Data+".tar")
+		run(t, ctx, "cp", "-a", "--reflink=auto", node.Data, node.Data+".before")
+	}
+	s.startWith(weirBinary)
+	testenv.Eventually(t, "the feature level is raised", func() error { return c.checkLevel(t, ctx) })
+	s.work("upgraded")
+	return s
+}
+
+func (s *upgradedSite) stop() {
+	s.must(s.gateway.Stop())
+	for _, node := range s.cluster.nodes {
+		s.must(node.Stop())
+	}
+}
+
+func (s *upgradedSite) startWith(binary string) {
+	s.write(1)
+	written := time.Now()
+	for name, node := range s.cluster.nodes {
+		node.Binary = binary
+		s.cluster.nodes[name] = start(s.t, s.ctx, node.Spec)
+	}
+	s.gateway.Binary = binary
+	s.gateway = start(s.t, s.ctx, s.gateway.Spec)
+	s.cluster.gateway = s.gateway
+	// Unlike in awaitRound, any later round counts, because the numbers of the points fall when the cluster is rolled back.
+	s.await("the provider has a new round", func(p api.Protection) bool {
+		sealed := p.Last != nil && p.Last.Moment.After(written)
+		return sealed && p.Point != nil && p.Point.End >= p.Last.End
+	})
+}
+
+// work writes to the volume and to the VM, creates a snapshot of each, and compares the standby disks with what was written.
+func (s *upgradedSite) work(snapshot string) {
+	testenv.Progress(s.t, "writing the snapshots %s", snapshot)
+	s.write(10)
+	s.checkSnapshot(snapshot)
+	s.blocks++
+	qemuBlock(s.t, s.ctx, "write", nbdURI(s.gateway, "a"), s.blocks, byte(s.blocks))
+	s.weir("snapshot", "create", "a@"+snapshot)
+	s.snapshots[snapshot] = siteWrites{s.blocks, s.writer.Done()}
+
+	s.awaitDisks("clean")
+	waitDisks(s.t, s.ctx, s.gateway, "a", "web-hda", "web-hdb")
+	s.expectBlocks(filepath.Join(s.standby, "a.raw"), s.blocks)
+	run(s.t, s.ctx, "cmp", s.Images[1], filepath.Join(s.standby, "web-hdb.raw"))
+	verified(s.t, s.ctx, s.gateway)
+}
+
+func (s *upgradedSite) workAndUpgrade() {
+	s.work("downgraded")
+	s.stop()
+	s.startWith(weirBinary)
+	s.work("again")
+	s.expectSnapshots("downgraded")
+}
+
+// awaitDisks waits until the three standby disks are in a state, and returns their IDs.
+func (s *upgradedSite) awaitDisks(state string) (ids []string) {
+	testenv.Eventually(s.t, "the standby disks are in the state "+state, func() error {
+		disks, err := s.gateway.Client.Disks(s.ctx)
+		ids = nil
+		for _, d := range disks {
+			if d.State == state {
+				ids = append(ids, d.ID)
+			}
+		}
+		if err == nil && len(ids) != 3 {
+			return fmt.Errorf("%+v", disks)
+		}
+		return err
+	})
+	return ids
+}
+
+func (s *upgradedSite) resolveConflicts() {
+	for _, id := range s.awaitDisks("conflict") {
+		s.weir("disk", "conflict", "resolve", id, "--keep", "ours")
+	}
+}
+
+func (s *upgradedSite) expectSnapshots(names ...string) {
+	for _, name := range names {
+		want := s.snapshots[name]
+		s.expectBlocks(nbdURI(s.gateway, "a@"+name), want.blocks)
+		if got, err := s.writesAt(name); err != nil || got != want.vm {
+			s.t.Errorf("snapshot %s has %d writes of the VM (%v), want %d", name, got, err, want.vm)
+		}
+	}
+}
+
+// expectBlocks checks that a copy of the volume has exactly the first n writes.
+func (s *upgradedSite) expectBlocks(place string, n int) {
+	command := []string{"qemu-io", "-r", "-U", "-f", "raw", place, "-c", fmt.Sprintf("read -P 0 %d 1M", (n+1)<<12)}
+	for block := 1; block <= n; block++ {
+		command = append(command, "-c", fmt.Sprintf("read -P %d %d 4k", block, block<<12))
+	}
+	run(s.t, s.ctx, command...)
+}
