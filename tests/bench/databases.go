@@ -42,7 +42,7 @@ func databaseCases() (all []databaseCase) {
 			{name: "ten times the rows", image: large, rate: sysbenchRate},
 			{name: "300 transactions a second", image: small, rate: 300},
 			{name: "busy cores", image: small, rate: sysbenchRate, busy: true},
-			{name: "release " + comparedRelease, image: small, rate: sysbenchRate, released: true},
+			{name: "baseline", image: small, rate: sysbenchRate, released: true},
 		} {
 			c.name = engine.name + ", " + c.name
 			all = append(all, c)
