@@ -51,9 +51,7 @@ func TestGuideRestore(t *testing.T) {
 	if _, err := client.Do(t.Context(), s.gateway.Client, calls.RestoreMachine, restoreTo("good")); err == nil || !s.Paused() {
 		t.Fatalf("the API has restored a running VM: %v", err)
 	}
-	restored := r.Run("--stop --yes")
-	s.want("web", good)
-	s.Start()
+	restored := r.Run("--stop --start --yes")
 	s.wantNewest("good")
 	s.weir("snapshot", "create", "web-hda@running") // the last round may have ended before the start
 	r.Await("protect list", 0)
@@ -61,7 +59,9 @@ func TestGuideRestore(t *testing.T) {
 		t.Errorf("the restore counts as %d encrypted bytes: %v", v.Scrambled, err)
 	}
 	s.Stop()
+	s.want("web", good)
 	s.undo(restored)
+	s.Stop()
 	s.want("web", later)
 
 	r.Run("--as web-old")
