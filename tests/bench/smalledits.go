@@ -44,7 +44,7 @@ func measureSmallEdits(ctx context.Context, o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	builds := []struct{ name, binary string }{{"release " + release.Version, released}, {"this tree", o.binary}}
+	builds := []struct{ name, binary string }{{"baseline", released}, {"this tree", o.binary}}
 	var b strings.Builder
 	fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d small-edits`, %s\n\n", o.rounds, machine())
 	row(&b, []string{"volume and build", "pages a second at the standby disk", "gateway, µs a page", "node, µs a page"})
