@@ -143,27 +143,28 @@ func (s *upgradedSite) workAndUpgrade() {
 	s.expectSnapshots("downgraded")
 }
 
-// awaitDisks waits until the three standby disks are in a state, and returns their IDs.
-func (s *upgradedSite) awaitDisks(state string) (ids []string) {
+// awaitDisks waits until the three standby disks are in a state, and returns them.
+func (s *upgradedSite) awaitDisks(state string) (found []api.Disk) {
 	testenv.Eventually(s.t, "the standby disks are in the state "+state, func() error {
 		disks, err := s.gateway.Client.Disks(s.ctx)
-		ids = nil
+		found = nil
 		for _, d := range disks {
 			if d.State == state {
-				ids = append(ids, d.ID)
+				found = append(found, d)
 			}
 		}
-		if err == nil && len(ids) != 3 {
+		if err == nil && len(found) != 3 {
 			return fmt.Errorf("%+v", disks)
 		}
 		return err
 	})
-	return ids
+	return found
 }
 
 func (s *upgradedSite) resolveConflicts() {
-	for _, id := range s.awaitDisks("conflict") {
-		s.weir("disk", "conflict", "resolve", id, "--keep", "ours")
+	for _, d := range s.awaitDisks("conflict") {
+		s.weir("disk", "conflict", "resolve", d.ID, "--keep", "theirs")
+		s.weir("disk", "add", d.Volume, "raw", d.Place, "--node", d.Node, "--policy", "resync")
 	}
 }
 
