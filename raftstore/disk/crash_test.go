@@ -98,7 +98,7 @@ func checkExact(t *testing.T, h *history, c crashed, m mark) {
 }
 
 // TestRedoNeedsItsPoint interrupts an apply and deletes its target point, so the newest point is used instead. If the starting point is
-// gone too, the disk's state cannot be determined.
+// gone too, the disk's state cannot be determined, and it needs a repair.
 func TestRedoNeedsItsPoint(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -132,7 +132,9 @@ func TestRedoNeedsItsPoint(t *testing.T) {
 			r.open()
 			if c.want != nil {
 				r.refuses(c.want)
-				return
+				if rep, err := r.Repair(t.Context(), h); err != nil || rep.Saved == "" {
+					t.Fatalf("repair: %+v, %v", rep, err)
+				}
 			}
 			r.follow()
 			r.shows(last)

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/weirstor/weir/intercept/ident"
@@ -21,8 +22,8 @@ type Repair struct {
 
 // Repair compares the whole disk with the point that it should hold, saves the blocks that differ, rewrites them, and
 // reads the disk again to verify it. After a crash, the next Follow completes the repair like any other change. A disk
-// in conflict becomes clean and is updated again, whatever its policy. Repair fails with ErrNoPoint, ErrPointDeleted or an I/O
-// error.
+// in conflict becomes clean and is updated again, whatever its policy. If the node lacks the disk's point, for example after it was
+// restored from a copy, Repair uses the newest point. It fails with ErrNoPoint, ErrPointDeleted or an I/O error.
 func (d *Disk) Repair(ctx context.Context, v Volume) (Repair, error) {
 	ctx, end := d.begin(ctx)
 	defer end()
@@ -41,11 +42,16 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 		d.watch.fresh()
 	}
 	c, found, p, err := d.compareAll(ctx, v)
+	if errors.Is(err, ErrPointDeleted) || d.cannotRedo() {
+		c, found, p, err = d.compareWithNewest(ctx, v)
+	}
 	r.Found = found
+
 	if err != nil {
 		return r, err
 	}
-	if found.Differing == 0 && d.side.Phase == phaseClean {
+	recorded := d.side.Phase == phaseClean && d.side.From.Point == c.Point()
+	if found.Differing == 0 && recorded {
 		return r, d.compared()
 	}
 	d.watch.whole = true
@@ -62,4 +68,23 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 		err = fmt.Errorf("%w: %d blocks differ again after they were written", ErrConflict, p.blocks.Len())
 	}
 	return r, err
+}
+
+// cannotRedo reports whether the disk was left between two points that are no longer stored.
+func (d *Disk) cannotRedo() bool {
+	interrupted := d.side != nil && d.side.Phase == phaseApplying && !d.regrouped()
+	return interrupted && d.Status().State == Conflict
+}
+
+// compareWithNewest is like compareAll for a disk whose own point is no longer stored.
+func (d *Disk) compareWithNewest(ctx context.Context, v Volume) (Content, Report, *plan, error) {
+	newest, err := v.Newest(d.needs()...)
+	if err != nil {
+		return nil, Report{}, nil, err
+	}
+	if newest == nil {
+		return nil, Report{}, nil, fmt.Errorf("%w, and the volume has no other complete point yet", ErrPointDeleted)
+	}
+	r, p, err := d.compareWith(ctx, v, newest)
+	return newest, r, p, err
 }

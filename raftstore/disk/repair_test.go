@@ -62,6 +62,41 @@ func TestRepair(t *testing.T) {
 	}
 }
 
+// If the node has lost the disk's point, Repair brings the disk to the newest point, and saves what that replaces.
+func TestRepairAfterThePointWasLost(t *testing.T) {
+	old := bytes.Repeat([]byte{1}, 64<<10)
+	for name, content := range map[string][]byte{
+		"equal":   old,
+		"changed": bytes.Repeat([]byte{2}, len(old)),
+		"grown":   bytes.Repeat([]byte{2}, 2*len(old)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, p := newHistory(6), newPlatter()
+			p.created = true
+			r := newRig(t, h, p, vfs.NewMem(), Refuse)
+			lost := h.add(old)
+			r.follow()
+			r.close()
+			lost.gone = true
+			newest := h.add(content)
+			r.open()
+			r.refuses(ErrConflict)
+
+			rep, err := r.Repair(t.Context(), h)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.shows(newest)
+			if saved := rep.Saved != ""; saved == bytes.Equal(old, content) {
+				t.Errorf("%d blocks differed, and were saved in %q", rep.Found.Differing, rep.Saved)
+			}
+			next := h.add(h.mutated(content, false))
+			r.follow()
+			r.shows(next)
+		})
+	}
+}
+
 // Repair leaves a disk alone if its expected content is unknown.
 func TestRepairWithoutPoint(t *testing.T) {
 	h, p := newHistory(3), newPlatter()

@@ -74,9 +74,15 @@ func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan
 	if err != nil {
 		return nil, Report{}, nil, err
 	}
+	r, p, err := d.compareWith(ctx, v, c)
+	return c, r, p, err
+}
+
+// compareWith is like compareAll for any point.
+func (d *Disk) compareWith(ctx context.Context, v Volume, c Content) (Report, *plan, error) {
 	blocks, err := d.copier.occupied(ctx, v, c)
 	if err != nil {
-		return nil, Report{}, nil, err
+		return Report{}, nil, err
 	}
 	r, p := Report{Point: c.Point(), Blocks: blockCount(c.Size()), StateWant: c.State()}, &plan{}
 	err = d.copier.walk(ctx, blocks, c, func(block uint64, want BlockInfo, got leaf.Leaf) {
@@ -90,5 +96,5 @@ func (d *Disk) compareAll(ctx context.Context, v Volume) (Content, Report, *plan
 			}
 		}
 	})
-	return c, r, p, err
+	return r, p, err
 }

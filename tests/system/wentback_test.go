@@ -9,15 +9,17 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // TestProviderPutBack rolls the provider's part of a data directory back, as restoring a backup or a VM snapshot does. Hosts keep writing,
-// the provider gets all data again, and the rollback is reported.
+// the provider gets all data again, and the rollback is reported. The printed advice brings the standby disk up to date.
 func TestProviderPutBack(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
 	dir := t.TempDir()
+	standby := filepath.Join(t.TempDir(), "a.img")
 	d := start(t, ctx, harness.Spec{Binary: weirBinary, Data: filepath.Join(dir, "data"), Log: filepath.Join(dir, "log"),
-		Args: []string{"up", "--volume", "a:32M", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}})
+		Args: []string{"up", "--volume", "a:32M", "--disk", "a:raw:" + standby, "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}})
 	write := func(seed uint64, off int64) {
 		t.Helper()
 		c := dialNBD(t, d, "a")
@@ -55,7 +57,12 @@ func TestProviderPutBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	restart()
+	id := inConflict(t, ctx, d, standby)[standby] // the disk holds a point that the node has lost
+	wants(t, weir(t, ctx, d, "disk", "conflict", "show"), "--keep ours")
+	weir(t, ctx, d, "disk", "conflict", "resolve", id, "--keep", "ours")
 	write(3, 4<<20)
+	sameAsVolume(t, d, "a", standby)
+
 	verified(t, ctx, d)
 	told := false
 	listening, stop := context.WithTimeout(ctx, time.Minute)
@@ -69,7 +76,8 @@ func TestProviderPutBack(t *testing.T) {
 	if !told {
 		t.Errorf("nobody is told what happened: %v", err)
 	}
-	if h, err := d.Client.Health(ctx); err != nil || h.State != api.HealthOK {
-		t.Errorf("health %+v, %v", h, err)
-	}
+	testenv.Until(t, "the health is ok", func() bool {
+		h, err := d.Client.Health(ctx)
+		return err == nil && h.State == api.HealthOK
+	})
 }
