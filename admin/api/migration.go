@@ -7,6 +7,7 @@ type Migration struct {
 	ID       string          `json:"id"`
 	Group    string          `json:"group"`
 	Protect  string          `json:"protect,omitempty" doc:"while the machines at the destination are unprotected: the command that protects them, to be run at a gateway that can reach the disks"`
+	Return   string          `json:"return,omitempty" doc:"with protect: the command that brings the machines back afterwards, to be run at a provider node"`
 	State    string          `json:"state" enum:"following,cutover,fenced,done,aborted" doc:"fenced: the cutover is past its point of no return, but is not finished; repeat it"`
 	Started  time.Time       `json:"started"`
 	Ended    time.Time       `json:"ended,omitzero"`
@@ -22,7 +23,7 @@ type Migration struct {
 	Sync     *MigrationPlan  `json:"sync,omitempty" doc:"progress and remaining work until the destination has caught up; absent once it has"`
 	Cutover  *MigrationPlan  `json:"cutover,omitempty" doc:"how long a cutover now would pause writes, by step; absent until the destination has caught up. Draining and hooks are listed, but not included in the sum"`
 
-	Hosts []AttachedHost `json:"hosts,omitempty" doc:"the hosts that have not detached the volumes at the source; a cutover does not move the data in their caches"`
+	Hosts []AttachedHost `json:"hosts,omitempty" doc:"the hosts that have not detached the volumes at the source, or had not when the cutover paused writes; it does not move the data in their caches"`
 }
 
 // Trial returns a volume of the group and the destination node, for a test on a clone. Both are empty for a handover.

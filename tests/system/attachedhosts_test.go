@@ -3,6 +3,7 @@ package system
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -122,6 +123,42 @@ func TestCutoverNamesAttachedHosts(t *testing.T) {
 	out, err = exec.CommandContext(ctx, "sh", "-c", cutover+" >/dev/null").CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("warning: "+named)) {
 		t.Errorf("in a script: %v\n%s", err, out)
+	}
+}
+
+// A host that ends after the fence, as it may at its first write error, has lost its cache too. With --json, nothing else is printed.
+func TestCutoverNamesAHostThatHasLeft(t *testing.T) {
+	ctx := testContext(t, 5*time.Minute)
+	d := start(t, ctx, upSpec(t, "--volume", "web:1M", "--disk", "web:raw:"+filepath.Join(t.TempDir(), "web.img")))
+	host := dialNBD(t, d, "web")
+	left := filepath.Join(t.TempDir(), "left")
+	hook(t, d, "start", "until test -e "+shell.Word(left)+"; do sleep 0.05; done")
+	waitDisks(t, ctx, d, "web")
+	weir(t, ctx, d, "migrate", "start")
+
+	var out bytes.Buffer
+	cutover := exec.CommandContext(ctx, weirBinary, "migrate", "cutover", "--json", "--data", d.Data)
+	cutover.Stdout, cutover.Stderr = &out, &out
+	if err := cutover.Start(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the fence refuses a write", func() bool { return host.WriteAt(make([]byte, 4096), 0, false) != nil })
+	if err := host.Close(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, "the host has left", func() bool {
+		sessions, err := d.Client.Sessions(ctx)
+		return err == nil && len(sessions) == 0
+	})
+	if err := os.WriteFile(left, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := cutover.Wait(); err != nil {
+		t.Fatalf("%v\n%s", err, &out)
+	}
+	var m api.Migration
+	if err := json.Unmarshal(out.Bytes(), &m); err != nil || len(m.Hosts) != 1 {
+		t.Errorf("want JSON that names one host: %v\n%s", err, &out)
 	}
 }
 

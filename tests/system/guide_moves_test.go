@@ -110,7 +110,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.page.AwaitAside("p1$ weir clone delete trial-run", 0)
 	weir(t, ctx, s.gateway, "snapshot", "delete", "web@trial")
 
-	wants(t, s.page.Run("migrate cutover"), "weir failback main")
+	wants(t, s.page.Run("migrate cutover"), "weir failback gw1/main")
 	qemuBlock(t, ctx, "write", s.disk, 1, 2)
 	for _, machine := range []string{"gw1", "p1"} {
 		s.back.AwaitAside(machine+"$ weir status", 0, "…", "moved: nothing protects its machines", "…")
@@ -118,7 +118,7 @@ func TestGuideMoveAndBack(t *testing.T) {
 	s.back.Run("group restore")
 	s.back.Aside("gw2$ weir disk add web raw /srv/standby/web-2.img --node p1", 0, "…")
 	s.back.AwaitAside("gw1$ weir status", 0, "…", "moved: gateway gw2 protects its machines", "…")
-	s.back.Replace("weir failback web", "weir failback main") // as the cutover has advised
+	s.back.Replace("weir failback web", "weir failback gw1/main") // as the cutover has advised
 	s.comesBack(t, ctx)
 }
 

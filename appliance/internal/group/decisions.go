@@ -119,7 +119,7 @@ func (g *Group) CheckDecision(a api.GroupAct) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, divergenceAdvice(g.Name, g.Diverged.Get()))
+	return fmt.Errorf("%w: %s does not help here: %s", api.ErrConflict, a.Act, g.divergenceAdvice(g.Diverged.Get()))
 }
 
 // HasWriter reports whether a host has attached one of the volumes, and can write to it.

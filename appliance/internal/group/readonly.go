@@ -142,7 +142,7 @@ func (g *Group) readOnlyHealth(err error) api.Health {
 }
 
 func (g *Group) explainReadOnly(err error) (why, action string) {
-	why, action = err.Error(), divergenceAdvice(g.Name, err)
+	why, action = err.Error(), g.divergenceAdvice(err)
 	for _, kind := range []error{rpc.ErrHistory, rpc.ErrFork, rpc.ErrOtherGroup, rpc.ErrForeign} {
 		if errors.Is(err, kind) {
 			why = kind.Error()
@@ -188,18 +188,18 @@ func (g *Group) adviseReadOnly(err error) error {
 		why, action := g.explainReadOnly(err)
 		return api.Advise(fmt.Errorf("group %s is read-only: %s", g.Name, why), "%s", action)
 	}
-	return api.Advise(fmt.Errorf("group %s is read-only: %w", g.Name, err), "%s", divergenceAdvice(g.Name, err))
+	return api.Advise(fmt.Errorf("group %s is read-only: %w", g.Name, err), "%s", g.divergenceAdvice(err))
 }
 
 // divergenceAdvice lists the operator's options for a group whose history has diverged.
-func divergenceAdvice(group string, err error) string {
-	quoted := api.GroupArgument(group)
+func (g *Group) divergenceAdvice(err error) string {
+	quoted := api.GroupArgument(g.Name)
 	switch {
 	case errors.Is(err, ErrMoved):
 		return api.Steps(api.Step("to finish its cutover, if that was interrupted", "weir migrate cutover"+quoted),
 			api.Step("to bring its machines back with what they have written since", "weir group restore"+quoted+" --disk VOLUME=PATH"),
 			api.Step("to return to the state at the cutover, and discard those writes", "weir group takeover"+quoted),
-			api.Step("if another gateway has the group, run this on a provider node", api.FailbackScope{Machine: group}.Command()))
+			api.Step("if another gateway has the group, run this on a provider node", api.FailbackScope{Machine: g.Proc.CertName + "/" + g.Name}.Command()))
 	case errors.Is(err, rpc.ErrForeign):
 		return api.Step("start the gateway with the --providers of its own cluster; or, to move it to this cluster", "weir group overwrite"+quoted)
 	case errors.Is(err, rpc.ErrOtherGroup):

@@ -39,6 +39,9 @@ type migration struct {
 	mu    sync.Mutex                        // held while a change is stored
 	m     *migrate.Migration                // nil if there never was one; replaced, never modified
 	shown atomic.Pointer[migrate.Migration] // m, for the status, which must not wait for the disk
+
+	heldHosts atomic.Pointer[[]api.AttachedHost] // attached when this process last held writes for a cutover
+
 }
 
 // Of returns the migration state of a started group.
@@ -366,6 +369,10 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 		defer end()
 		defer x.g.Path.SetHardThrottle(false)
 		return migrate.Cutover(run, wrap(NewCutover(x.g, m, report)), x.store, m, func(step migrate.Step) {
+			if step == migrate.Commit { // the first step with writes held
+				hosts := x.g.Hosts()
+				x.heldHosts.Store(&hosts)
+			}
 			report(api.Progress{What: string(step)})
 		})
 	}()
@@ -374,10 +381,20 @@ func (x *migration) cutOver(ctx context.Context, wrap func(migrate.System) migra
 		return cutoverError(x.g.Name, m, err)
 	}
 	x.g.Event("info", "migration.done", fmt.Sprintf("group %s was cut over at point %s, %.1f s after its writes were first held", x.g.Name, m.Point, m.Downtime))
-	if hosts := x.g.Hosts(); len(hosts) > 0 {
+	if hosts := x.hosts(m); len(hosts) > 0 {
 		x.g.Event("warning", "migration.attached", api.DescribeHosts(hosts)+". Data that a host had only in its cache is not at the destination")
 	}
 	return nil
+}
+
+// hosts returns the hosts whose cached data the cutover of m does not move. After the fence, the current sessions do not show
+// them, because a host may detach at its first write error.
+func (x *migration) hosts(m *migrate.Migration) []api.AttachedHost {
+	fenced := m.State == migrate.Fenced || m.State == migrate.Done
+	if held := x.heldHosts.Load(); held != nil && fenced {
+		return *held
+	}
+	return x.g.Hosts()
 }
 
 // cutoverError adds to the error of a cutover the state in which it left the group.
@@ -401,7 +418,7 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 		return api.Migration{}, api.Advise(fmt.Errorf("%w: the group has no migration", api.ErrNotFound), "start one with: weir migrate start%s", api.GroupArgument(x.g.Name))
 	}
 	out := api.Migration{ID: m.ID, Group: x.g.Name, State: string(m.State), Started: m.Started, Ended: m.Ended, Point: m.Point, Handover: m.Handover,
-		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting(), Hosts: x.g.Hosts(), Closed: m.Closed}
+		Downtime: m.Downtime, Error: m.Error, Waiting: x.waiting(), Hosts: x.hosts(m), Closed: m.Closed}
 	if running {
 		out.State = string(migrate.Cutting)
 	}
@@ -426,6 +443,8 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 	}
 	if e := x.g.DescribeRelocation(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
 		out.Protect = api.ProtectCommand(e.From, out)
+		out.Return = e.ReturnCommand()
+
 	}
 	if m.State == migrate.Following && !running && x.g.Shipper != nil {
 		out.Sync, out.Cutover = x.forecast.plans(m, out.Disks)

@@ -130,8 +130,11 @@ func showMigration(p *output.Printer, m api.Migration) {
 		p.Line("  nothing protects it there; to protect it again, run this on a gateway that can reach the disks:")
 		p.Line("    %s", m.Protect)
 		p.Line("  %s", api.ProtectorAdvice)
-		p.Line("  to bring it back afterwards, run this on a provider node:")
-		p.Line("    %s", api.FailbackScope{Machine: m.Group}.Command())
+		if m.Return != "" { // an earlier release does not send it
+			p.Line("  to bring it back afterwards, run this on a provider node:")
+			p.Line("    %s", m.Return)
+		}
+
 		p.Line("  or, to discard what it writes there, run this here:")
 		p.Line("    weir group takeover%s", group)
 	}
