@@ -124,6 +124,13 @@ func (r *Remote) Print(c *cobra.Command, v any, show func(*output.Printer)) erro
 	return output.Print(c, r.JSON, v, show)
 }
 
+// Warn prints a line to standard error, unless --json is set, because scripts may read both streams as JSON.
+func (r *Remote) Warn(c *cobra.Command, line string) {
+	if !r.JSON {
+		fmt.Fprintln(c.ErrOrStderr(), line)
+	}
+}
+
 // Do connects to the daemon, runs call and closes the connection.
 func (r *Remote) Do(call func(*client.Client) error) error {
 	d, err := r.Connect()

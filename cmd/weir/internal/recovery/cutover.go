@@ -28,8 +28,8 @@ func cutoverCommand(r *cli.Remote) *cobra.Command {
 			b := output.NewBar(c.ErrOrStderr(), r.JSON)
 			m, err := d.Cutover(c.Context(), group, b.Report)
 			b.Close()
-			if len(m.Hosts) > 0 && !r.JSON { // the JSON lists the hosts
-				fmt.Fprintf(c.ErrOrStderr(), "warning: %s. Data that a host had only in its cache is not at the destination.\n", api.DescribeHosts(m.Hosts))
+			if len(m.Hosts) > 0 {
+				r.Warn(c, "warning: "+api.DescribeHosts(m.Hosts)+". Data that a host had only in its cache is not at the destination.")
 			}
 			return m, err
 		}, showMigration)}

@@ -83,8 +83,8 @@ func showAccessCommand(r *cli.Remote) *cobra.Command {
 }
 
 func warnOfBypass(c *cobra.Command, r *cli.Remote, volume string, a api.Access) {
-	if a.Warning != "" && !r.JSON { // the JSON has the warning
-		fmt.Fprintln(c.ErrOrStderr(), api.Step("warning: "+a.Warning+". To close that protocol, run", api.RequireAuthCommand(volume)))
+	if a.Warning != "" {
+		r.Warn(c, api.Step("warning: "+a.Warning+". To close that protocol, run", api.RequireAuthCommand(volume)))
 	}
 }
 
