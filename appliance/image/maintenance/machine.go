@@ -93,7 +93,7 @@ func (s *Service) setSettings(ctx context.Context, in calls.SetServiceSettingsIn
 	if err := s.Machine.CheckRoleSettings(in.Service, in.Body.YAML); err != nil {
 		return api.SystemChange{}, api.At("settings_yaml", err)
 	}
-	return s.inBackground("the change of the settings of "+in.Service, func() error {
+	return s.inBackground("the change of the settings of the service weir-"+in.Service, func() error {
 		return s.Machine.ReplaceRoleSettings(ctx, in.Service, in.Body.YAML)
 	})
 }
