@@ -63,6 +63,7 @@ func TestHostOfADeletedCopyBlocksServing(t *testing.T) {
 	s.must(host.Process.Signal(syscall.SIGSTOP))
 	s.must(s.gw2.Kill())
 	s.gw2 = s.start(s.gw2.Spec)
+	s.shows(s.gw1, "status", "read-only") // an idle gateway learns of a forced failover at its next check
 	s.weir(s.gw1, "group restore")
 	s.shows(s.gw2, "status", "read-only")
 	s.weir(s.gw2, "group delete gw1-main --yes")
