@@ -122,11 +122,16 @@ func (s *site) populate(count int) {
 		v.start()
 		v.addDisk()
 		if v.protectAll(); i == 0 {
-			v.settle()
-			s.awaitOK()
-			s.weir(node, "recovery", "new", plan, "--set")
+			s.draftPlan(v)
 		}
 	}
+}
+
+// draftPlan sets the recovery plan once the first VM is protected.
+func (s *site) draftPlan(first *vm) {
+	first.settle()
+	s.awaitOK()
+	s.weir(node, "recovery", "new", plan, "--set")
 }
 
 // live spreads round trips evenly among random operations.

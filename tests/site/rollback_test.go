@@ -42,8 +42,13 @@ func (d sanDisk) bytesRead() int {
 func storageRollback(t *testing.T, l *lab) {
 	testenv.NeedRoot(t, "for a loop device")
 	s := newSite(t, l)
-	s.populate(1)
-	v, old := s.vms[0], s.randomCells(256)
+	s.populate(0)
+	v := s.newVM("vm1", s.sources()[0]) // without a random disk, which could make bookmark start the VM
+	v.start()
+	v.protectAll()
+	s.draftPlan(v)
+	old := s.randomCells(256)
+
 	device := s.onDevice(data, old)
 	device.idle = true
 	device.opaque = false // rounds must read it while the VM is off
