@@ -46,7 +46,6 @@ func (d *Disk) repair(ctx context.Context, v Volume) (r Repair, err error) {
 		c, found, p, err = d.compareWithNewest(ctx, v)
 	}
 	r.Found = found
-
 	if err != nil {
 		return r, err
 	}

@@ -48,7 +48,6 @@ func storageRollback(t *testing.T, l *lab) {
 	v.protectAll()
 	s.draftPlan(v)
 	old := s.randomCells(256)
-
 	device := s.onDevice(data, old)
 	device.idle = true
 	device.opaque = false // rounds must read it while the VM is off

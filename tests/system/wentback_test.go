@@ -62,7 +62,6 @@ func TestProviderPutBack(t *testing.T) {
 	weir(t, ctx, d, "disk", "conflict", "resolve", id, "--keep", "ours")
 	write(3, 4<<20)
 	sameAsVolume(t, d, "a", standby)
-
 	verified(t, ctx, d)
 	told := false
 	listening, stop := context.WithTimeout(ctx, time.Minute)

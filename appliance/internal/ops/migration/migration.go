@@ -41,7 +41,6 @@ type migration struct {
 	shown atomic.Pointer[migrate.Migration] // m, for the status, which must not wait for the disk
 
 	heldHosts atomic.Pointer[[]api.AttachedHost] // attached when this process last held writes for a cutover
-
 }
 
 // Of returns the migration state of a started group.
@@ -444,7 +443,6 @@ func (x *migration) show(ctx context.Context) (api.Migration, error) {
 	if e := x.g.DescribeRelocation(); e != nil && e.Holder == "" && x.g.Moved() && !m.Handover {
 		out.Protect = api.ProtectCommand(e.From, out)
 		out.Return = e.ReturnCommand()
-
 	}
 	if m.State == migrate.Following && !running && x.g.Shipper != nil {
 		out.Sync, out.Cutover = x.forecast.plans(m, out.Disks)

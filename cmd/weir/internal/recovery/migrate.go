@@ -134,7 +134,6 @@ func showMigration(p *output.Printer, m api.Migration) {
 			p.Line("  to bring it back afterwards, run this on a provider node:")
 			p.Line("    %s", m.Return)
 		}
-
 		p.Line("  or, to discard what it writes there, run this here:")
 		p.Line("    weir group takeover%s", group)
 	}
