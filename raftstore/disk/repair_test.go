@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/weirstor/weir/intercept/durable"
 	"github.com/weirstor/weir/intercept/durable/durabletest"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/target"
@@ -71,9 +72,9 @@ func TestRepairAfterThePointWasLost(t *testing.T) {
 		"grown":   bytes.Repeat([]byte{2}, 2*len(old)),
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, p := newHistory(6), newPlatter()
+			h, mem, p := newHistory(6), vfs.NewMem(), newPlatter()
 			p.created = true
-			r := newRig(t, h, p, vfs.NewMem(), Refuse)
+			r := newRig(t, h, p, mem, Refuse)
 			lost := h.add(old)
 			r.follow()
 			r.close()
@@ -87,8 +88,15 @@ func TestRepairAfterThePointWasLost(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.shows(newest)
-			if saved := rep.Saved != ""; saved == bytes.Equal(old, content) {
+			differed := !bytes.Equal(old, content)
+			if saved := rep.Saved != ""; saved != differed {
 				t.Errorf("%d blocks differed, and were saved in %q", rep.Found.Differing, rep.Saved)
+			}
+			if differed {
+				saved, err := durable.ReadFile(mem, rep.Saved, 1<<20)
+				if err != nil || !bytes.Contains(saved, old) {
+					t.Errorf("%s lacks the replaced content: %v", rep.Saved, err)
+				}
 			}
 			next := h.add(h.mutated(content, false))
 			r.follow()
