@@ -126,13 +126,13 @@ func TestCutoverNamesAttachedHosts(t *testing.T) {
 	}
 }
 
-// A host that ends after the fence, as it may at its first write error, has lost its cache too. With --json, nothing else is printed.
+// A host that detaches after the fence, as it may at its first write error, has lost its cache too. With --json, nothing else is printed.
 func TestCutoverNamesAHostThatHasLeft(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	d := start(t, ctx, upSpec(t, "--volume", "web:1M", "--disk", "web:raw:"+filepath.Join(t.TempDir(), "web.img")))
 	host := dialNBD(t, d, "web")
-	left := filepath.Join(t.TempDir(), "left")
-	hook(t, d, "start", "until test -e "+shell.Word(left)+"; do sleep 0.05; done")
+	barrier := t.TempDir() // the cutover cannot finish while this directory exists
+	hook(t, d, "start", "while test -d "+shell.Word(barrier)+"; do sleep 0.05; done")
 	waitDisks(t, ctx, d, "web")
 	weir(t, ctx, d, "migrate", "start")
 
@@ -150,7 +150,7 @@ func TestCutoverNamesAHostThatHasLeft(t *testing.T) {
 		sessions, err := d.Client.Sessions(ctx)
 		return err == nil && len(sessions) == 0
 	})
-	if err := os.WriteFile(left, nil, 0o600); err != nil {
+	if err := os.Remove(barrier); err != nil {
 		t.Fatal(err)
 	}
 	if err := cutover.Wait(); err != nil {
