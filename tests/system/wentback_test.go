@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -75,8 +76,11 @@ func TestProviderPutBack(t *testing.T) {
 	if !told {
 		t.Errorf("nobody is told what happened: %v", err)
 	}
-	testenv.Until(t, "the health is ok", func() bool {
+	testenv.Eventually(t, "the health is ok", func() error {
 		h, err := d.Client.Health(ctx)
-		return err == nil && h.State == api.HealthOK
+		if err == nil && h.State != api.HealthOK {
+			return fmt.Errorf("%+v", h)
+		}
+		return err
 	})
 }
