@@ -175,13 +175,16 @@ func describeStages(t stages.Totals) (out []api.StageTime) {
 	return out
 }
 
+// fullName returns GATEWAY/GROUP, which identifies the group at a node.
+func (g *Group) fullName() string { return g.Proc.CertName + "/" + g.Name }
+
 // DescribeRelocation returns where the group's machines run after a cutover or failover, or nil if they have not left this gateway.
 func (g *Group) DescribeRelocation() *api.Elsewhere {
 	if g.Diverged.Get() == nil {
 		return nil
 	}
 	c, _, err := g.Cluster.LatestOf(g.Path.ID())
-	out := &api.Elsewhere{From: g.Proc.CertName + "/" + g.Name, Unknown: c == nil && err != nil}
+	out := &api.Elsewhere{From: g.fullName(), Unknown: c == nil && err != nil}
 	if c != nil {
 		if e := describe.DescribeRelocation(c); e != nil {
 			out = e
