@@ -49,6 +49,9 @@ func (c *catalog) makeBase(info *checkpoint.Volume, spec *VolumeSpec) (*base, er
 	return b, nil
 }
 
+// inUse makes a vfs.ErrLocked match ErrInUse. Both errors have the same text, so that of ErrInUse is left out.
+func inUse(locked error) error { return fmt.Errorf("%.0w%w", ErrInUse, locked) }
+
 // claimImage opens an image exclusively and checks that it can be used as a volume.
 func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File, error) {
 	if rel, err := filepath.Rel(dir.path, path); err == nil && !strings.HasPrefix(rel, "..") {
@@ -57,7 +60,7 @@ func (dir *groupDir) claimImage(info *checkpoint.Volume, path string) (vfs.File,
 	f, err := dir.fs.Claim(path)
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return nil, fmt.Errorf("%w: %w", ErrInUse, err)
+		return nil, inUse(err)
 	case errors.Is(err, vfs.ErrKind), errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("%w: %w", ErrImage, err)
 	case err != nil:

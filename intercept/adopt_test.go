@@ -366,7 +366,7 @@ func TestAdoptRefuses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := g.CreateVolume(VolumeSpec{Name: "v", Adopt: imagePath}); !errors.Is(err, ErrInUse) {
+	if _, err := g.CreateVolume(VolumeSpec{Name: "v", Adopt: imagePath}); !errors.Is(err, ErrInUse) || strings.Count(err.Error(), "in use") != 1 {
 		t.Errorf("in use: %v", err)
 	}
 	claim.Close()

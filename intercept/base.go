@@ -114,7 +114,7 @@ func openBase(dir *groupDir, s *checkpoint.State, number uint32, id ident.Volume
 		}
 		return b, b.openSaved(dir)
 	case errors.Is(err, vfs.ErrLocked):
-		return nil, fmt.Errorf("image of a volume: %w: %w", ErrInUse, err)
+		return nil, fmt.Errorf("image of a volume: %w", inUse(err))
 	case err != nil:
 		return nil, &DamageError{Path: raw, Err: err}
 	}

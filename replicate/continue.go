@@ -74,7 +74,7 @@ func takeForImages(ctx context.Context, opt RestoreOptions, paths map[string]str
 	for _, path := range slices.Sorted(maps.Values(paths)) {
 		image, err := vfs.OS{}.Claim(path)
 		if errors.Is(err, vfs.ErrLocked) {
-			err = fmt.Errorf("%w: %w", intercept.ErrInUse, err)
+			err = fmt.Errorf("%.0w%w", intercept.ErrInUse, err) // err already has the text of ErrInUse
 		}
 		if err != nil {
 			return startPoint{}, nil, err
