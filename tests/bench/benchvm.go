@@ -93,9 +93,9 @@ func (b *vmBench) mount(ctx context.Context, file, size string) error {
 	return nil
 }
 
-// up starts a gateway and a node with the given data directory.
-func (b *vmBench) up(ctx context.Context, data string, flags ...string) (*harness.Daemon, error) {
-	d, err := harness.Spec{Binary: b.binary, Data: b.path(data), Log: b.path(data + ".log"),
+// up starts a gateway and a node with the given binary and data directory.
+func (b *vmBench) up(ctx context.Context, binary, data string, flags ...string) (*harness.Daemon, error) {
+	d, err := harness.Spec{Binary: binary, Data: b.path(data), Log: b.path(data + ".log"),
 		Args: append([]string{"up", "--nbd", "127.0.0.1:0", "--iscsi", "off", "--admin", "127.0.0.1:0"}, flags...)}.Start(ctx)
 	if err == nil {
 		b.cleanup = append(b.cleanup, d.Stop)
@@ -105,7 +105,7 @@ func (b *vmBench) up(ctx context.Context, data string, flags ...string) (*harnes
 
 // protect protects a VM, and waits for its first copy.
 func (b *vmBench) protect(ctx context.Context, d *harness.Daemon, vm string, flags ...string) error {
-	_, err := harness.Run(ctx, append([]string{b.binary, "protect", "vm", vm, "--qmp", b.path(vm + ".qmp"), "--scratch", b.dir, "--data", d.Data}, flags...)...)
+	_, err := harness.Run(ctx, append([]string{d.Binary, "protect", "vm", vm, "--qmp", b.path(vm + ".qmp"), "--scratch", b.dir, "--data", d.Data}, flags...)...)
 	for err == nil {
 		var p api.Protection
 		if p, err = client.Do(ctx, d.Client, calls.GetProtection, calls.OfMachine{Machine: vm}); err != nil || p.Point != nil {

@@ -96,7 +96,7 @@ func (j databaseJob) table(o options, rows map[string][]string) string {
 	if j.turns {
 		fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d %s`, %s\n\n", o.seconds, o.rounds, j.name, machine())
 	} else {
-		fmt.Fprintf(&b, "`go run ./tests/bench %s`, one run of each case, %s\n\n", j.name, machine())
+		fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d %s`, one run of each case, %s\n\n", o.seconds, j.name, machine())
 	}
 	head(&b, j.columns...)
 	for _, r := range j.rows {

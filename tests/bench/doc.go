@@ -28,7 +28,8 @@
 //	pgbench     PostgreSQL on a volume for -seconds, against nbdkit file and QEMU with a mirror: transactions per second, and the lag over time
 //	databases   sysbench on PostgreSQL and MariaDB on a volume: bytes against zstd on the same writes and on PostgreSQL's
 //	            streamed WAL, processor time and lag; also with compressed pages, a compressed WAL and a compressing file system
-//	journal     the same load on PostgreSQL for an hour: the journal's size, an assembly, and the node against the newest release
+//	journal     the same load on PostgreSQL for an hour; -cell is size (against the link, and an assembly), space (against
+//	            keeping every point) or cost (the node against the newest release)
 //	migration   the time to move a running database over 20 Mbit/s, against QEMU's mirror through a compressing tunnel
 //	failback    space, link bytes and downtime of a volume's failback after a change of 64 MiB, at 1 and 10 GiB
 //	nbd-alone   the NBD server alone, on memory, against nbdkit and go-nbd
@@ -45,13 +46,16 @@
 //	pair-resync the bytes that the secondary of a pair gets after a restart (needs root)
 //	wire        the wire workload on an ext4 file system: bytes of the provider connection, one epoch for each step
 //	classifier  the wire and night workloads and a large epoch, packaged with the built-in model and with fixed rules
-//	link        the bytes that each workload of a protected VM sends, beside zstd, with and without a local copy (needs root)
+//	link        the bytes that each workload of a protected VM sends, beside zstd and the newest release, with and without a
+//	            local copy (needs root)
 //	demo        the bytes that each class sends in weir demo
+//	class-paths the bytes and the processor time of each class's packaging, against the same example with its class ignored
+//	life        each step in the life of a VM with -image-mib of data, against restic's backup and restore (needs root)
 //	idle-vm     the processor time and the writes of an idle VM (needs root)
 //	idle-packs  the processor time of an idle node with many packs, against one with none
 //	fleet       400 simulated machines on four gateways and three nodes for -seconds, against 40
 //
-// The jobs databases, migration and replay need root and the packages of tests/bench/packages.txt, and keep their database images in
+// The jobs databases, migration, replay and journal need root and the packages of tests/bench/packages.txt, and keep their database images in
 // build/bench. A run of the first two lasts up to three minutes by default, and databases runs each case once. Their -cell is a regular
 // expression, and -out keeps the other rows.
 //

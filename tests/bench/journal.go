@@ -7,11 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/raftstore/replica"
 	"github.com/weirstor/weir/tests/harness"
 )
@@ -19,8 +21,9 @@ import (
 // journalSeconds is the default of -seconds for the job "journal". With the warm-up, the load fits into one hour of the clock.
 const journalSeconds = 3570
 
-// measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with keeping every point, and assembles the last second.
-// Its case "cost" compares the node with that of the newest release, while both have the same load at the same time.
+// measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with the bytes on the link, and assembles one of the
+// last seconds. Its case "space" compares the journal with keeping every point, for which it waits until the store is cold. Its case "cost"
+// compares the node with that of the newest release, while both have the same load at the same time.
 func measureJournal(ctx context.Context, o options) (string, error) {
 	if !o.secondsGiven {
 		o.seconds, o.secondsGiven = journalSeconds, true
@@ -30,13 +33,12 @@ func measureJournal(ctx context.Context, o options) (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d journal`, %s\n\n", o.seconds, machine())
-	row(&b, []string{"figure", "value"})
-	b.WriteString("|---|---:|\n")
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -cell %q journal`, %s\n\n", o.seconds, o.cells, machine())
+	head(&b, "figure", "value")
 	for _, c := range []struct {
 		name    string
 		measure func(context.Context, options) ([][]string, error)
-	}{{"size", journalSize}, {"cost", journalCost}} {
+	}{{"size", journalSize}, {"space", journalSpace}, {"cost", journalCost}} {
 		if !strings.Contains(c.name, o.cells) {
 			continue
 		}
@@ -77,8 +79,16 @@ func runSysbench(ctx context.Context, s databaseSites, db runningDatabase, lengt
 	return rate, waitFor(ctx, s.gateway)()
 }
 
-func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
-	err = withProtectedPostgres(ctx, o, func(s databaseSites, db runningDatabase) error {
+// journalRun is a load between two snapshots.
+type journalRun struct {
+	journalCounters           // their increase
+	rate            float64   // transactions a second
+	lastSecond      time.Time // shortly before the end of the load
+}
+
+// withJournalRun runs the load while the node keeps the given number of points beside its journal, and then calls use.
+func withJournalRun(ctx context.Context, o options, points int, use func(databaseSites, journalRun) error) error {
+	return withProtectedPostgres(ctx, o, func(s databaseSites, db runningDatabase) error {
 		// A new hour would give the journal a further stored point.
 		length := time.Duration(o.seconds) * time.Second
 		if next := time.Now().Truncate(time.Hour).Add(time.Hour); time.Until(next) < length+2*databaseWarmUp {
@@ -86,8 +96,7 @@ func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
 				return err
 			}
 		}
-		const everyPoint = "1000000"
-		if err := s.weir(ctx, "snapshot", "retention", "v", "--keep-last", everyPoint, "--keep-journal", "24h"); err != nil {
+		if err := s.keepPoints(ctx, points); err != nil {
 			return err
 		}
 		if _, err := runSysbench(ctx, s, db, databaseWarmUp); err != nil {
@@ -97,24 +106,84 @@ func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
 		if err != nil {
 			return err
 		}
-		rate, err := runSysbench(ctx, s, db, length)
-		if err != nil {
+		var r journalRun
+		if r.rate, err = runSysbench(ctx, s, db, length); err != nil {
 			return err
 		}
-		lastSecond := time.Now().Add(-3 * time.Second)
+		r.lastSecond = time.Now().Add(-3 * time.Second)
 		after, err := s.markPoint(ctx, "last")
 		if err != nil {
 			return err
 		}
-		link, journal := after.link-before.link, after.journal-before.journal
-		rows = [][]string{
-			{"transactions a second", fmt.Sprintf("%.0f", rate)},
-			{"bytes on the link, MiB", fmt.Sprintf("%.1f", link/(1<<20))},
-			{"journal ÷ the bytes on the link", fmt.Sprintf("%.2f", journal/link)},
+		r.journalCounters = journalCounters{after.link - before.link, after.journal - before.journal}
+		return use(s, r)
+	})
+}
+
+// keepPoints sets a retention rule with the given number of points, and a journal of a day.
+func (s databaseSites) keepPoints(ctx context.Context, points int) error {
+	return s.weir(ctx, "snapshot", "retention", "v", "--keep-last", fmt.Sprint(points), "--keep-journal", "24h")
+}
+
+func journalSize(ctx context.Context, o options) (rows [][]string, err error) {
+	err = withJournalRun(ctx, o, 1, func(s databaseSites, r journalRun) error {
+		// Until retention has deleted the stored point of that second, naming it would assemble nothing.
+		if err := s.awaitDeletion(ctx, r.lastSecond); err != nil {
+			return err
 		}
-		fmt.Fprintln(os.Stderr, rows)
-		more, err := s.compareWithEveryPoint(ctx, journal, lastSecond)
-		rows = append(rows, more...)
+		began := time.Now()
+		if err := s.weir(ctx, "snapshot", "name", "v@"+r.lastSecond.Format(time.RFC3339Nano), "assembled"); err != nil {
+			return err
+		}
+		took := time.Since(began).Seconds()
+		rows = [][]string{
+			{"transactions a second", fmt.Sprintf("%.0f", r.rate)},
+			{"bytes on the link, MiB", fmt.Sprintf("%.1f", r.link/(1<<20))},
+			{"journal ÷ the bytes on the link", fmt.Sprintf("%.2f", r.journal/r.link)},
+			{"assembling one of the last seconds, s", fmt.Sprintf("%.1f", took)},
+			{"that time ÷ the duration of the load", fmt.Sprintf("%.3f", took/float64(o.seconds))},
+		}
+		return nil
+	})
+	return rows, err
+}
+
+// awaitDeletion waits until retention has deleted the stored points of the five seconds before a time. It lists the points, because
+// a selection by time would keep its point.
+func (s databaseSites) awaitDeletion(ctx context.Context, before time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, settleMax)
+	defer cancel()
+	isRecent := func(p api.Snapshot) bool { return !p.Time.After(before) && before.Sub(p.Time) < 5*time.Second }
+	for {
+		points, err := s.gateway.Client.Snapshots(ctx, "main")
+		if err != nil || !slices.ContainsFunc(points, isRecent) {
+			return err
+		}
+		if err := sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+// journalSpace measures the cold store with every point, and then with only the two snapshots and the newest point.
+func journalSpace(ctx context.Context, o options) (rows [][]string, err error) {
+	const everyPoint = 1_000_000
+	err = withJournalRun(ctx, o, everyPoint, func(s databaseSites, r journalRun) error {
+		if err := sleep(ctx, replica.DefaultColdAfter); err != nil {
+			return err
+		}
+		every, err := s.settledStore(ctx)
+		if err != nil {
+			return err
+		}
+		if err := s.keepPoints(ctx, 1); err != nil {
+			return err
+		}
+		ends, err := s.settledStore(ctx)
+		rows = [][]string{
+			{"every point when cold, MiB", fmt.Sprintf("%.0f", every/(1<<20))},
+			{"journal and stored points ÷ every point", fmt.Sprintf("%.2f", (r.journal+ends)/every)},
+		}
 		return err
 	})
 	return rows, err
@@ -135,36 +204,6 @@ func (s databaseSites) markPoint(ctx context.Context, name string) (c journalCou
 	c.link = databaseCounters{gateway: gateway}.linkBytes()
 	c.journal, err = directoryBytes(filepath.Join(s.node.Data, "provider", "replica", "journal"))
 	return c, err
-}
-
-// compareWithEveryPoint measures the cold store with every point and with the two snapshots, and then assembles a point.
-func (s databaseSites) compareWithEveryPoint(ctx context.Context, journal float64, at time.Time) ([][]string, error) {
-	if err := sleep(ctx, replica.DefaultColdAfter); err != nil {
-		return nil, err
-	}
-	every, err := s.settledStore(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := s.weir(ctx, "snapshot", "retention", "v", "--keep-last", "1", "--keep-journal", "24h"); err != nil {
-		return nil, err
-	}
-	ends, err := s.settledStore(ctx)
-	if err != nil {
-		return nil, err
-	}
-	began := time.Now()
-	used, err := s.nodeTime(func() error {
-		out, err := harness.Run(ctx, s.gateway.Binary, "snapshot", "name", "v@"+at.Format(time.RFC3339Nano), "assembled", "--data", s.gateway.Data)
-		fmt.Fprint(os.Stderr, out)
-		return err
-	})
-	return [][]string{
-		{"every point when cold, MiB", fmt.Sprintf("%.0f", every/(1<<20))},
-		{"journal and stored points ÷ every point", fmt.Sprintf("%.2f", (journal+ends)/every)},
-		{"assembling one of the last seconds, s", fmt.Sprintf("%.0f", time.Since(began).Seconds())},
-		{"the node's processor time for that assembly, s", fmt.Sprintf("%.0f", used.Seconds())},
-	}, err
 }
 
 // settledStore returns the size of the store packs once it has not changed for a minute in which the node was idle. The size alone

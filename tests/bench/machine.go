@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
 	"strings"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/weirstor/weir/tests/harness"
 )
 
-// machine describes where and when a table was measured.
+// machine describes where, when and at which commit a table was measured.
 func machine() string {
 	model := "unknown processor"
 	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
@@ -20,7 +21,17 @@ func machine() string {
 			model = strings.TrimSpace(strings.TrimLeft(line, "\t: "))
 		}
 	}
-	return fmt.Sprintf("%s, %d cores, %s, %s.", model, runtime.NumCPU(), runtime.Version(), time.Now().UTC().Format(time.DateOnly))
+	today := time.Now().UTC().Format(time.DateOnly)
+	return fmt.Sprintf("%s, %d cores, %s, %s, %s.", model, runtime.NumCPU(), runtime.Version(), commit(), today)
+}
+
+// commit names the commit of the working tree.
+func commit() string {
+	hash, err := exec.Command("git", "rev-parse", "--short=8", "HEAD").Output()
+	if err != nil {
+		return "unknown commit"
+	}
+	return "commit " + strings.TrimSpace(string(hash))
 }
 
 // releaseName is what the tables call the result of newestRelease.

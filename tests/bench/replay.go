@@ -64,6 +64,8 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 	}
 	released := o
 	released.binary = binary
+	mirror := o
+	mirror.idle = time.Second // it postpones no work
 	contenders := []struct {
 		name string
 		options
@@ -71,7 +73,7 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 	}{
 		{"Weir", o, withReplicatingWeir},
 		{releaseName, released, withReplicatingWeir},
-		{mirrorName + " with zstd", o, withCompressingMirror},
+		{mirrorName + " with zstd", mirror, withCompressingMirror},
 	}
 	var b strings.Builder
 	err = withRecordedDatabase(ctx, o, func(db recordedDatabase) error {
@@ -79,7 +81,7 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 			c := contenders[i]
 			err = withTempDir("", func(dir string) error {
 				return c.with(ctx, c.options, dir, func(r replicator) (err error) {
-					t, err = db.turn(ctx, o, r)
+					t, err = db.turn(ctx, c.options, r)
 					return err
 				})
 			})
@@ -93,7 +95,7 @@ func measureReplay(ctx context.Context, o options) (string, error) {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(&b, "`go run ./tests/bench -rounds %d replay`, %.0f MB of writes, %s\n\n", o.rounds, db.bytes/1e6, machine())
+		fmt.Fprintf(&b, "`go run ./tests/bench -idle %s -rounds %d replay`, %.0f MB of writes, %s\n\n", o.idle, o.rounds, db.bytes/1e6, machine())
 		head(&b, "measure", contenders[0].name, contenders[2].name, "÷ the mirror", "÷ "+releaseName)
 		db.addRows(&b, turns[0], turns[1], turns[2])
 		return nil

@@ -3,5 +3,6 @@
 //
 //	unshare --net go test ./tests/bench/life -bench . -benchtime 1x -timeout 0 -mib 1024
 //
-// With -slow-link, the sites are connected at 100 Mbit/s with a round trip of 40 ms.
+// The job "life" of the command bench lets the two benchmarks take turns. With -slow-link, the sites are connected at
+// 100 Mbit/s with a round trip of 40 ms.
 package life

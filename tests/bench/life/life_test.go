@@ -13,20 +13,22 @@ import (
 )
 
 var (
-	dataMiB    = flag.Int64("mib", 1024, "size of the VM's data, which fills half of its disk")
-	slowLink   = flag.Bool("slow-link", false, "connect the sites at 100 Mbit/s with a round trip of 40 ms")
-	withRestic = flag.Bool("restic", true, "also back up and restore the image with restic")
+	dataMiB  = flag.Int64("mib", 1024, "size of the VM's data, which fills half of its disk")
+	slowLink = flag.Bool("slow-link", false, "connect the sites at 100 Mbit/s with a round trip of 40 ms")
 )
 
-func BenchmarkLife(b *testing.B) {
+// newSite creates the VM's disk, and begins the table. It returns the node's address and the checksum of the data.
+func newSite(b *testing.B) (s *site, address string, checksum uint32) {
 	testenv.NeedRoot(b, "count the bytes on the link")
-	s := &site{b: b, size: *dataMiB << 20, dir: virttest.Dir(b)}
-	address := s.connect(*slowLink)
-	original := s.createImage()
-	fmt.Println("| step | seconds | processor seconds | MiB on the link |\n|---|---:|---:|---:|")
-	if *withRestic {
-		s.measureRestic()
-	}
+	s = &site{b: b, size: *dataMiB << 20, dir: virttest.Dir(b)}
+	address = s.connect(*slowLink)
+	checksum = s.createImage()
+	fmt.Println("\n| step | seconds | processor seconds | MiB on the link |\n|---|---:|---:|---:|")
+	return s, address, checksum
+}
+
+func BenchmarkLife(b *testing.B) {
+	s, address, original := newSite(b)
 	s.startDaemons(address)
 	s.startVM()
 
@@ -47,7 +49,7 @@ func BenchmarkLife(b *testing.B) {
 	s.measure("Restore that undoes 48 MiB", func() {
 		down = s.downtime(func() { s.weir(s.gateway, "restore", "web", "--at", "good", "--stop", "--start", "--yes") })
 	})
-	fmt.Printf("| The VM is off during that restore | %.1f | | |\n", down.Seconds())
+	fmt.Printf("| The VM is off during that restore | %.2f | – | – |\n", down.Seconds())
 	s.measure("First point after that restore", func() { s.snapshot("restored") })
 	s.compareWithStandby()
 	if s.standbyChecksum() != original {
@@ -64,15 +66,16 @@ func BenchmarkLife(b *testing.B) {
 	s.measure("Failover to the standby disk", func() { s.weir(s.node, "failover", "gw/web", "--force") })
 }
 
-func (s *site) measureRestic() {
-	testenv.Need(s.b, "restic")
-	s.b.Setenv("RESTIC_PASSWORD", "benchmark")
-	s.b.Setenv("RESTIC_REPOSITORY", s.path("restic/repository"))
-	s.b.Setenv("RESTIC_CACHE_DIR", s.path("restic/cache"))
+// BenchmarkRestic backs the same image up to a local repository, and restores it.
+func BenchmarkRestic(b *testing.B) {
+	testenv.Need(b, "restic")
+	s, _, _ := newSite(b)
+	b.Setenv("RESTIC_PASSWORD", "benchmark")
+	b.Setenv("RESTIC_REPOSITORY", s.path("restic/repository"))
+	b.Setenv("RESTIC_CACHE_DIR", s.path("restic/cache"))
 	s.run("restic", "init")
 	s.measure("`restic backup`", func() { s.run("restic", "backup", s.path("web.qcow2")) })
 	s.measure("`restic restore`", func() { s.run("restic", "restore", "latest", "--target", s.path("restic/restored")); unix.Sync() })
-	s.must(os.RemoveAll(s.path("restic")))
 }
 
 // measure runs a step, and prints its row of the table.
@@ -80,7 +83,7 @@ func (s *site) measure(name string, step func()) {
 	unix.Sync()
 	sent, busy, start := s.linkBytes(), s.processorSeconds(), time.Now()
 	step()
-	fmt.Printf("| %s | %.1f | %.1f | %.3f |\n", name, time.Since(start).Seconds(), s.processorSeconds()-busy, (s.linkBytes()-sent)/(1<<20))
+	fmt.Printf("| %s | %.2f | %.1f | %.3f |\n", name, time.Since(start).Seconds(), s.processorSeconds()-busy, (s.linkBytes()-sent)/(1<<20))
 }
 
 // processorSeconds returns the time for which the computer's processors have been busy (proc_stat(5)).
