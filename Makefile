@@ -17,8 +17,9 @@ POWER_ROUNDS  ?= 100
 HOST_ROUNDS   ?= 100
 RESTARTS      ?= 50
 SOAK_ROUNDS   ?= 1000
-# Duration of each case of `make bench`, in seconds.
-BENCH_SECONDS ?= 20
+# The tables that `make bench` measures, and the number of turns that each contender takes.
+BENCH_JOBS    ?= link databases replay migration life first-sync cutover cells burst pgbench journal class-paths demo
+BENCH_ROUNDS  ?= 3
 # Duration of each test of `make fuzz`, and the packages whose tests it runs.
 FUZZ_TIME     ?= 5s
 FUZZ_PACKAGES ?= $$($(GO) list ./... | grep -v /weir/tests)
@@ -120,13 +121,23 @@ test-vm: build next-clients image ## test dm-multipath, power failures, the appl
 	WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 180m ./tests/image -image=$(abspath $(IMAGE))
 	WEIR_BINARY=$(CURDIR)/bin/weir WEIR_REQUIRE_TOOLS=1 $(GO) test -count=1 -v -timeout 70m ./tests/packaged -run UnderKVM -kvm
 
-bench: build ## compare performance with nbdkit and qemu-nbd, and count the bytes on the link; needs root
-	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -seconds $(BENCH_SECONDS) -out docs/benchmarks.md \
-		link cells pgbench cutover idle-vm idle-packs
-	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -image-mib 512 -cell ratios -out docs/benchmarks.md first-sync
+bench: build packages ## measure the tables of docs/benchmarks.md, or only those of BENCH_JOBS; needs root and an idle computer
 	tests/install.sh tests/bench/packages.txt
-	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -out docs/benchmarks.md databases replay
-	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -rounds 3 -out docs/benchmarks.md migration
+	$(MAKE) -j1 $(addprefix bench-,$(BENCH_JOBS))
+
+bench-%:
+	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -rounds $(BENCH_ROUNDS) $(BENCH_FLAGS) -out docs/benchmarks.md $*
+
+bench-link:       BENCH_ROUNDS = 1
+bench-databases:  BENCH_FLAGS = -seconds 60 -cell 'default|PostgreSQL, (4 Mbit|ten times)|compressed|btrfs'
+bench-migration:  BENCH_FLAGS = -seconds 90 -cell PostgreSQL
+bench-life:       BENCH_FLAGS = -image-mib 512
+bench-first-sync: BENCH_FLAGS = -image-mib 512 -cell ratios
+bench-cells:      BENCH_FLAGS = -seconds 2
+bench-burst:      BENCH_FLAGS = -seconds 2
+bench-pgbench:    BENCH_FLAGS = -seconds 5 -scale 5
+bench-pgbench:    BENCH_ROUNDS = 7
+bench-journal:    BENCH_FLAGS = -seconds 180 -cell size
 
 model: build ## retrain the built-in model, and evaluate it; needs root
 	$(GO) run ./tests/record build/writes

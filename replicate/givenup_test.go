@@ -116,7 +116,7 @@ func (r *outageRig) editEveryBlock() {
 	r.write(0, p)
 }
 
-// TestOutageCost measures the bytes that catching up takes with and without the old content. docs/benchmarks.md has its output.
+// TestOutageCost measures the bytes that catching up takes with and without the old content.
 // The gateway must not make up for the old content by reading it from the provider.
 func TestOutageCost(t *testing.T) {
 	size := 16 << 20

@@ -1,6 +1,6 @@
 package web
 
-// sensitivity describes an encoding setting. Its measured cost is in docs/benchmarks.md, "Packaging at each sensitivity".
+// sensitivity describes an encoding setting. Its measured cost is in docs/reference/sizing.md, "Packaging effort".
 type sensitivity struct {
 	Name  string
 	About string

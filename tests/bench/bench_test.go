@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -37,6 +38,37 @@ func TestReplaceSection(t *testing.T) {
 	}
 	if err := replaceSection(path, "c", ""); err == nil {
 		t.Error("a section without marks was accepted")
+	}
+}
+
+// The page has a section for each job of make bench, and no table outside those sections except the list of other benchmarks.
+func TestMakeBenchProducesEveryTable(t *testing.T) {
+	const page = "../../docs/benchmarks.md"
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	content, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := regexp.MustCompile(`(?m)^BENCH_JOBS +\?= (.+)`).FindSubmatch(makefile)
+	if list == nil {
+		t.Fatal("the Makefile has no BENCH_JOBS")
+	}
+	rest, _, _ := strings.Cut(string(content), "## Other benchmarks")
+	for job := range strings.FieldsSeq(string(list[1])) {
+		head, foot, err := cutSection(rest, job)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rest = head + foot
+	}
+	for first := range tableRows(rest) {
+		t.Errorf("make bench does not produce the row %q", first)
+	}
+	if err := checkMarks(page, []string{"nothing"}); err == nil {
+		t.Error("a job without a section was accepted")
 	}
 }
 

@@ -36,12 +36,3 @@ func TestBurstLine(t *testing.T) {
 		t.Errorf("%d samples are left of two", n)
 	}
 }
-
-func TestCheckMarks(t *testing.T) {
-	if err := checkMarks("../../docs/benchmarks.md", []string{"link", "cells", "pgbench", "replay", "first-sync", "cutover", "idle-vm", "idle-packs", "fleet"}); err != nil {
-		t.Error(err)
-	}
-	if err := checkMarks("../../docs/benchmarks.md", []string{"nothing"}); err == nil {
-		t.Error("a job without a section was accepted")
-	}
-}
