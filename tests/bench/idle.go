@@ -15,26 +15,24 @@ import (
 	"github.com/weirstor/weir/target/backoff"
 )
 
-// idleShare is the part of one processor below which a set of daemons counts as idle.
+// idleShare is the part of one processor below which a daemon counts as idle. One without any work uses up to 0.02.
 const idleShare = 0.05
 
-// awaitIdle returns when the processes have been idle in each second of the given period. A period of more than 30 s includes the
+// awaitIdle returns when each process has been idle in each second of the given period. A period of more than 30 s includes the
 // work that a node postpones after a large point.
 func awaitIdle(ctx context.Context, period time.Duration, pids ...int) error {
-	var last time.Duration
+	last := make([]time.Duration, len(pids))
 	for busy := time.Now(); time.Since(busy) < period; {
-		var used time.Duration
-		for _, pid := range pids {
-			cpu, err := (&process{pid: pid}).cpu()
+		for i, pid := range pids {
+			used, _, err := processorTime(pid)
 			if err != nil {
 				return err
 			}
-			used += cpu
+			if (used - last[i]).Seconds() > idleShare {
+				busy = time.Now()
+			}
+			last[i] = used
 		}
-		if (used - last).Seconds() > idleShare {
-			busy = time.Now()
-		}
-		last = used
 		if err := backoff.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
