@@ -129,15 +129,15 @@ bench-%:
 	WEIR_BINARY=$(CURDIR)/bin/weir $(GO) run ./tests/bench -rounds $(BENCH_ROUNDS) $(BENCH_FLAGS) -out docs/benchmarks.md $*
 
 bench-link:       BENCH_ROUNDS = 1
-bench-databases:  BENCH_FLAGS = -seconds 60 -cell 'default|PostgreSQL, (4 Mbit|ten times)|compressed|btrfs'
-bench-migration:  BENCH_FLAGS = -seconds 90 -cell PostgreSQL
+bench-databases:  BENCH_FLAGS = -seconds 60 -cell 'default|PostgreSQL, ten times|compressed|btrfs'
+bench-migration:  BENCH_FLAGS = -seconds 80 -cell PostgreSQL
 bench-life:       BENCH_FLAGS = -image-mib 512
 bench-first-sync: BENCH_FLAGS = -image-mib 512 -cell ratios
 bench-cells:      BENCH_FLAGS = -seconds 2
 bench-burst:      BENCH_FLAGS = -seconds 2
-bench-pgbench:    BENCH_FLAGS = -seconds 5 -scale 5
-bench-pgbench:    BENCH_ROUNDS = 7
-bench-journal:    BENCH_FLAGS = -seconds 180 -cell size
+bench-pgbench:    BENCH_FLAGS = -seconds 4 -scale 5
+bench-pgbench:    BENCH_ROUNDS = 5
+bench-journal:    BENCH_FLAGS = -seconds 120 -cell size
 
 model: build ## retrain the built-in model, and evaluate it; needs root
 	$(GO) run ./tests/record build/writes

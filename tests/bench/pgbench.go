@@ -29,58 +29,99 @@ type pgbenchTurn struct {
 	samples []sample
 }
 
+// pgbenchPhase is a case of the job "pgbench". After a checkpoint, PostgreSQL writes each page that it changes to its WAL in
+// full, so the same transactions write several times as many bytes.
+type pgbenchPhase struct {
+	name        string
+	checkpoints bool // one precedes the first turn, and one ends each turn
+}
+
+// pgbenchPhases must begin without checkpoints, while every page is still dirty from filling the tables.
+var pgbenchPhases = []pgbenchPhase{{"between checkpoints", false}, {"after a checkpoint", true}}
+
 // measurePgbench runs PostgreSQL on a volume of Weir with a standby disk, on nbdkit, and on QEMU with a mirror. The three databases take
 // turns, in which pgbench runs as fast as it can for -seconds. The job needs root.
 func measurePgbench(ctx context.Context, o options) (string, error) {
 	o.export = int64(o.scale)*pgScaleBytes + pgLogBytes
 	plain := asDurableAs(o.writes, "nbdkit file")
-	var turns [][]pgbenchTurn
+	var b strings.Builder
+	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.rounds, o.scale, o.writes, machine())
+	head(&b, "measure", "whole turn", "while pgbench runs")
 	err := withServers(ctx, o, []starter{weirReplicating(o.writes), peer(plain), startMirror}, func(servers []*process) error {
-		return withPostgresOnEach(ctx, o, servers, func(databases []postgres) (err error) {
-			turns, err = takeTurns(o.rounds, len(servers), func(i int) (pgbenchTurn, error) { return databases[i].turn(ctx, o, *servers[i]) })
-			return err
+		return withPostgresOnEach(ctx, o, servers, func(databases []postgres) error {
+			for _, phase := range pgbenchPhases {
+				turns, err := phase.run(ctx, o, servers, databases)
+				if err != nil {
+					return fmt.Errorf("%s: %w", phase.name, err)
+				}
+				phase.addRows(&b, turns, plain, mirrorName)
+			}
+			return nil
 		})
 	})
 	if err != nil {
 		return "", err
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "`go run ./tests/bench -seconds %d -rounds %d -scale %d -writes %s pgbench`, %s\n\n", o.seconds, o.rounds, o.scale, o.writes, machine())
-	head(&b, "measure", "whole turn", "while pgbench runs")
+	fmt.Print(b.String())
+	return b.String(), nil
+}
+
+// run lets the databases take turns. Each is stored on the server with the same index.
+func (p pgbenchPhase) run(ctx context.Context, o options, servers []*process, databases []postgres) ([][]pgbenchTurn, error) {
+	for i, db := range databases {
+		if err := p.settle(ctx, db, servers[i]); err != nil {
+			return nil, err
+		}
+	}
+	return takeTurns(o.rounds, len(servers), func(i int) (pgbenchTurn, error) {
+		server := *servers[i]
+		server.settle = func(ctx context.Context) error { return p.settle(ctx, databases[i], servers[i]) }
+		return databases[i].turn(ctx, o, server)
+	})
+}
+
+// settle makes the phase's checkpoint, writes what the file system has cached, and waits until the server has caught up.
+func (p pgbenchPhase) settle(ctx context.Context, db postgres, server *process) error {
+	if p.checkpoints {
+		if _, err := db.query(ctx, "checkpoint"); err != nil {
+			return err
+		}
+	}
+	if _, err := harness.Run(ctx, "sync", "-f", db.data); err != nil || server.settle == nil {
+		return err
+	}
+	return server.settle(ctx)
+}
+
+// addRows adds the figures of Weir, whose turns come first, and its ratios to the named peers.
+func (p pgbenchPhase) addRows(b *strings.Builder, turns [][]pgbenchTurn, peers ...string) {
 	weir := turns[0]
-	row(&b, []string{fmt.Sprintf("transactions a second, %d clients", pgClients),
+	row(b, []string{fmt.Sprintf("%s: transactions a second, %d clients", p.name, pgClients),
 		spread("%.0f", each(weir, pgbenchTurn.getRate)), spread("%.0f", each(weir, pgbenchTurn.getHostRate))})
-	for i, name := range []string{plain, mirrorName} {
-		row(&b, []string{"÷ " + name, ratio(weir, turns[1+i], pgbenchTurn.getRate), ratio(weir, turns[1+i], pgbenchTurn.getHostRate)})
+	for i, name := range peers {
+		row(b, []string{"÷ " + name, ratio(weir, turns[1+i], pgbenchTurn.getRate), ratio(weir, turns[1+i], pgbenchTurn.getHostRate)})
 	}
 	highest := func(name string, lag func([]sample, sample) float64) {
-		row(&b, []string{name, noFigure, spread("%.1f", each(weir, func(t pgbenchTurn) float64 {
+		row(b, []string{name, noFigure, spread("%.1f", each(weir, func(t pgbenchTurn) float64 {
 			return slices.Max(each(t.samples, func(s sample) float64 { return lag(t.samples, s) }))
 		}))})
 	}
 	highest("highest lag at the provider, s", func(_ []sample, s sample) float64 { return s.group.LagSeconds })
 	highest("highest lag at the standby disk, at most, s", diskLag)
-	fmt.Print(b.String())
-	return b.String(), nil
 }
 
-// withPostgresOnEach calls use with a database on each server, once the servers have caught up.
+// withPostgresOnEach calls use with a database on each server.
 func withPostgresOnEach(ctx context.Context, o options, servers []*process, use func([]postgres) error) error {
 	if len(servers) == 0 {
 		return use(nil)
 	}
 	return withPostgres(ctx, o, servers[0].uri, func(first postgres) error {
-		if err := first.settle(ctx, servers[0].settle); err != nil {
-			return err
-		}
 		return withPostgresOnEach(ctx, o, servers[1:], func(rest []postgres) error { return use(append([]postgres{first}, rest...)) })
 	})
 }
 
 // turn runs pgbench on the database, which is stored on server.
 func (db postgres) turn(ctx context.Context, o options, server process) (t pgbenchTurn, err error) {
-	settleServer := server.settle
-	server.settle = func(ctx context.Context) error { return db.settle(ctx, settleServer) }
 	var tps []float64
 	bench := func() (err error) {
 		tps, err = db.bench(ctx, o.seconds)
@@ -102,15 +143,6 @@ func (db postgres) turn(ctx context.Context, o options, server process) (t pgben
 		fmt.Print(lagTable(t.samples))
 	}
 	return t, nil
-}
-
-// settle makes the database write its dirty pages, which would otherwise reach its server in another's turn. It then calls
-// settleServer, unless that is nil.
-func (db postgres) settle(ctx context.Context, settleServer func(context.Context) error) error {
-	if _, err := db.query(ctx, "checkpoint"); err != nil || settleServer == nil {
-		return err
-	}
-	return settleServer(ctx)
 }
 
 // lagTable summarizes the samples in at most lagPeriods rows.
@@ -154,6 +186,7 @@ func diskLag(list []sample, s sample) float64 {
 type postgres struct {
 	bin    string // directory of its programs
 	socket string // directory of its socket and log
+	data   string // directory of its tables; only withPostgres sets it
 }
 
 // postgresPrograms returns the directory of the newest installed version.
@@ -179,25 +212,25 @@ func withPostgres(ctx context.Context, o options, uri string, use func(postgres)
 	if err := m.Format(ctx); err != nil {
 		return err
 	}
-	db, data := postgres{bin: bin}, filepath.Join(m.Dir, "data")
+	db := postgres{bin: bin, data: filepath.Join(m.Dir, "data")}
 	if db.socket, err = os.MkdirTemp("", "weir-pg-"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(db.socket)) }()
-	if _, err := harness.Run(ctx, "install", "-d", "-m", "700", "-o", "postgres", data, db.socket); err != nil {
+	if _, err := harness.Run(ctx, "install", "-d", "-m", "700", "-o", "postgres", db.data, db.socket); err != nil {
 		return err
 	}
-	if _, err := db.run(ctx, "initdb", "-D", data, "-A", "trust", "-E", "UTF8", "--locale", "C"); err != nil {
+	if _, err := db.run(ctx, "initdb", "-D", db.data, "-A", "trust", "-E", "UTF8", "--locale", "C"); err != nil {
 		return err
 	}
 	settings := fmt.Sprintf("-c listen_addresses= -k %s -c shared_buffers=%s", db.socket, pgBuffers)
-	if _, err := db.run(ctx, "pg_ctl", "-w", "-D", data, "-l", filepath.Join(db.socket, "log"), "-o", settings, "start"); err != nil {
+	if _, err := db.run(ctx, "pg_ctl", "-w", "-D", db.data, "-l", filepath.Join(db.socket, "log"), "-o", settings, "start"); err != nil {
 		return err
 	}
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
 		defer cancel()
-		_, stopErr := db.run(ctx, "pg_ctl", "-w", "-D", data, "-m", "immediate", "stop")
+		_, stopErr := db.run(ctx, "pg_ctl", "-w", "-D", db.data, "-m", "immediate", "stop")
 		err = errors.Join(err, stopErr)
 	}()
 	if _, err := db.run(ctx, "pgbench", "-qi", "-s", strconv.Itoa(o.scale), "postgres"); err != nil {
