@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/weirstor/weir/admin"
 	"github.com/weirstor/weir/admin/api"
@@ -27,5 +28,32 @@ func TestAlertStateFormat(t *testing.T) {
 	}
 	if written, err := os.ReadFile(path); err != nil || !bytes.Equal(bytes.Join(bytes.Fields(written), nil), bytes.Join(bytes.Fields(fixture), nil)) {
 		t.Errorf("wrote %s: %v", written, err)
+	}
+}
+
+// A gateway that restarts just after a failback must not tell the nodes again that its group is read-only.
+func TestSavedAlertsAreNotReportedBeforeAnEvaluation(t *testing.T) {
+	rules, _ := alerts.Rules(config.Alerts{}, 0)
+	readOnly := []alerts.Observation{{Rule: api.RuleReadOnly, Subject: "main", Value: 1, Text: "it was failed over"}}
+	now := time.Now()
+	before := alerts.NewEngine(rules)
+	before.Step(now.Add(-time.Hour), readOnly)
+	before.Notifications(now, before.Step(now, readOnly))
+	before.Step(now, nil)
+
+	for _, observed := range [][]alerts.Observation{nil, readOnly} {
+		a := &Alerter{proc: &daemon.Process{Role: api.RoleGateway}}
+		a.mu.engine = alerts.NewEngine(rules)
+		if err := a.mu.engine.Restore(before.State()); err != nil {
+			t.Fatal(err)
+		}
+		if current, known := a.currentHostAlerts(); known {
+			t.Errorf("before an evaluation, the report has %v", current)
+		}
+		a.mu.engine.Step(now, observed)
+		a.mu.facts = &alerts.Facts{}
+		if current, known := a.currentHostAlerts(); !known || len(current) != len(observed) {
+			t.Errorf("after %d observations, the report has %v, and is known: %t", len(observed), current, known)
+		}
 	}
 }

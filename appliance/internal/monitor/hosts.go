@@ -72,6 +72,17 @@ func hostAlerts(all []alerts.Alert, role api.Role) (out []*rpc.HostAlert) {
 	return out
 }
 
+// currentHostAlerts returns the alerts for the host's record. They are not known before the first evaluation, because the saved state
+// also has alerts whose cause ended shortly before the daemon stopped.
+func (a *Alerter) currentHostAlerts() (current []*rpc.HostAlert, known bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.mu.facts == nil {
+		return nil, false
+	}
+	return hostAlerts(a.mu.engine.Alerts(), a.proc.Role), true
+}
+
 // hostPublisher writes this daemon's report into the record of its host.
 type hostPublisher struct {
 	*Alerter
@@ -83,9 +94,11 @@ func (p *hostPublisher) publish(ctx context.Context) {
 	if seen, _, _ := p.overview.cluster.Latest(); seen.GetLeader() == "" {
 		return
 	}
-	p.mu.Lock()
-	role, report := rights.Gateway, &rpc.HostReport{Alerts: hostAlerts(p.mu.engine.Alerts(), p.proc.Role)}
-	p.mu.Unlock()
+	current, known := p.currentHostAlerts()
+	if !known {
+		return
+	}
+	role, report := rights.Gateway, &rpc.HostReport{Alerts: current}
 	if !p.proc.HasGateway() {
 		role, report.Mailboxes = rights.Node, p.Sender.Mailboxes()
 		for _, s := range p.Sender.Outbox.Sent() {
