@@ -94,7 +94,7 @@ await scenario(async () => {
     await firstPage("Hosts kvm1 and kvm2 are unreachable");
     await accessible(page, "site lost");
     await press("Fail over");
-    await page.getByRole("link", { name: "Change the machines" }).click();
+    await page.getByRole("link", { name: "Change the selection" }).click();
     await page.waitForLoadState();
     await page.getByLabel("All of host kvm2").click();
     await press("Review failover");
