@@ -185,6 +185,35 @@ func TestGrowAtBoot(t *testing.T) {
 	}
 }
 
+// After a power cut during a resize, the replay of the journal enlarges the file system. The kernel then needs a second mount.
+func TestInterruptedResizeIsMountedAgain(t *testing.T) {
+	b := runningNode(t)
+	dev := b.mounted()
+	f, err := os.OpenFile(dev, os.O_RDWR, 0)
+	must(t, err)
+	defer f.Close()
+	must(t, f.Truncate(2<<30))
+	var commands []string
+	run := b.Run
+	b.Run = func(ctx context.Context, args ...string) error {
+		if slices.Contains(args, dev) || slices.Contains(args, b.data()) {
+			commands = append(commands, args[0])
+		}
+		if args[0] == "mount" && slices.Contains(args, dev) {
+			_, err := f.WriteAt(binary.LittleEndian.AppendUint32(nil, 1536<<10), 1024+4) // s_blocks_count_lo, of 1 KiB each
+			must(t, err)
+		}
+		return run(ctx, args...)
+	}
+	for _, want := range []string{"mount umount mount resize2fs", "mount resize2fs"} {
+		commands = nil
+		b.boot(t)
+		if got := strings.Join(commands, " "); got != want {
+			t.Errorf("the boot ran %q, want %q", got, want)
+		}
+	}
+}
+
 // A disk that takes the name of the chosen one is not formatted in its place.
 func TestChosenDisk(t *testing.T) {
 	b := newBench(t)

@@ -66,11 +66,30 @@ func (m *Machine) mountData(ctx context.Context, id string, format bool) error {
 	return m.mount(ctx, found[0])
 }
 
+// mount mounts dev as the data disk.
+//
+// Linux counts the block groups of ext4 before it replays the journal. If the journal holds a part of an interrupted resize, the kernel
+// then does not know the added groups, and the next resize fails an assertion. A second mount counts them again.
 func (m *Machine) mount(ctx context.Context, dev string) error {
 	if err := os.MkdirAll(m.data(), 0o750); err != nil {
 		return err
 	}
-	return m.Run(ctx, "mount", "-o", "noatime", dev, m.data())
+	before, err := measureDisk(dev)
+	if err != nil {
+		return err
+	}
+	command := []string{"mount", "-o", "noatime", dev, m.data()}
+	if err := m.Run(ctx, command...); err != nil {
+		return err
+	}
+	after, err := measureDisk(dev)
+	if err != nil || after.FileSystemBytes == before.FileSystemBytes {
+		return err
+	}
+	if err := m.Run(ctx, "umount", m.data()); err != nil {
+		return err
+	}
+	return m.Run(ctx, command...)
 }
 
 // mounted returns the device of the mounted data disk, or "" if none is mounted.

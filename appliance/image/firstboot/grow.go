@@ -11,7 +11,7 @@ import (
 // growBytesMin is the least gain for which the file system is enlarged. ext4 leaves out a last block group that is too small.
 const growBytesMin = 32 << 20
 
-// DataDisk describes the mounted data disk.
+// DataDisk describes the data disk.
 type DataDisk struct {
 	Device          string
 	Bytes           int64
@@ -29,6 +29,10 @@ func (m *Machine) DataDisk() (DataDisk, error) {
 	if dev == "" {
 		return DataDisk{}, ErrNoDisk
 	}
+	return measureDisk(dev)
+}
+
+func measureDisk(dev string) (DataDisk, error) {
 	f, err := os.Open(dev)
 	if err != nil {
 		return DataDisk{}, err
