@@ -70,6 +70,8 @@ func TestPowerCuts(t *testing.T) {
 		s.onVolume("nbd://10.77.0.9/web", checkData)
 		a.cutPower()
 		s.run("e2fsck", "-p", "-E", "journal_only", a.data)
+		// Linux sets this flag while the file system is mounted. The replay leaves it, and the check would call it an error.
+		s.run("debugfs", "-w", "-R", "feature -orphan_present", a.data)
 		s.run("e2fsck", "-f", "-n", a.data)
 	})
 }
