@@ -99,8 +99,21 @@ func (inv inventory) planCopy(ctx context.Context, h host.Host, disks []host.Dis
 	if len(curable) > 0 {
 		curable[len(curable)-1] += " " + prepareAdvice
 	}
-	p.warnings = slices.Concat(curable, others, h.BootWarnings())
+	p.warnings = slices.Concat(curable, others, diskLimitWarnings(disks), h.BootWarnings())
 	return p
+}
+
+// diskLimitWarnings names the disks that are copied, but that do not fit into the machine's definition.
+func diskLimitWarnings(disks []host.Disk) []string {
+	if len(disks) <= machinedef.DisksMax {
+		return nil
+	}
+	var devices []string
+	for _, d := range disks[machinedef.DisksMax:] {
+		devices = append(devices, d.Device)
+	}
+	return []string{fmt.Sprintf("A drill or a failover attaches only %d of the %d protected disks. You must attach the copies of these disks yourself: %s.",
+		machinedef.DisksMax, len(disks), strings.Join(devices, ", "))}
 }
 
 // nameWarnings describes the first name of a disk, and the first of an interface, that the server uses and the copy may lack.

@@ -47,6 +47,26 @@ func TestDefinitionFollowsThePreparation(t *testing.T) {
 	expect(api.BusSATA, true, "has no driver")
 }
 
+// Weir copies more disks than a definition can list. The user must learn that before a failover.
+func TestDisksBeyondTheDefinitionAreReported(t *testing.T) {
+	if runtime.GOARCH != "amd64" {
+		testenv.Missing(t, "needs an x86-64 processor, because machines are defined only for that")
+	}
+	s := newFakeServer(t)
+	inv := s.inventory()
+	disks := []host.Disk{{Device: "sda"}}
+	for n := 2; n <= machinedef.DisksMax+1; n++ {
+		disks = append(disks, host.Disk{Device: fmt.Sprintf("nvme%dn1", n)})
+	}
+	if plan := inv.planCopy(t.Context(), s.Host, disks[:machinedef.DisksMax], new(listings)); len(plan.warnings) != 0 {
+		t.Errorf("all disks fit, but the warnings are %q", plan.warnings)
+	}
+	plan := inv.planCopy(t.Context(), s.Host, disks, new(listings))
+	if len(plan.warnings) != 1 || !strings.HasSuffix(plan.warnings[0], ": nvme65n1.") {
+		t.Errorf("the warnings are %q, want one that names the last disk", plan.warnings)
+	}
+}
+
 func TestNumberedDevicesKeepTheirPositions(t *testing.T) {
 	for names, want := range map[string]string{"nvme0n1 vda vdc": "[vda nvme0n1 vdc]", "eno1 eth0 eth10 eth2": "[eth0 eno1 eth2 eth10]"} {
 		if got := fmt.Sprint(host.Arrange(strings.Fields(names))); got != want {
