@@ -63,7 +63,7 @@ var setupCalls = []*calls.Spec{
 		Body: reflect.TypeFor[api.SetupRequest](), Out: reflect.TypeFor[api.SetupResult](),
 		Summary: "Set up an appliance, wait for its services, and create an API token for each"},
 	{ID: "setUpFromSeed", Method: "POST", Path: "/appliance", Status: 200, Upload: true, Out: reflect.TypeFor[api.SeedResult](),
-		Summary: "Set up an appliance with the user-data of a seed, in YAML"},
+		Summary: "Set up an appliance with the user-data file of the boot settings, in YAML"},
 }
 
 // document describes routes as OpenAPI 3.1.

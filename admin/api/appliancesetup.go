@@ -77,7 +77,7 @@ type SetupConsole struct {
 	APIToken string `json:"api_token" doc:"has the role admin, and is never shown again"`
 }
 
-// SeedResult is the response to a set-up with the user-data of a seed.
+// SeedResult is the response to a set-up with the user-data file of the boot settings.
 type SeedResult struct {
 	Roles []string `json:"roles" doc:"the services that start"`
 }

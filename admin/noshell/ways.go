@@ -61,7 +61,7 @@ var replaced = map[string]Way{
 	"weir disk add":         {"On an appliance, use “Add standby disk” on the volume's page at its gateway instead.", ""},
 	"weir doctor":           {"On an appliance, use “Download support bundle” on the page System instead. Its file doctor.json has the checks.", "/system#archives"},
 	"weir gateway":          bySettings,
-	"weir pair join":        {"An appliance joins a pair through its seed instead.", "/manual/reference/pair.md#set-up-a-pair-without-commands"},
+	"weir pair join":        {"An appliance joins a pair through its boot settings instead.", "/manual/reference/pair.md#set-up-a-pair-without-commands"},
 	"weir protect vm":       byPackage,
 	"weir provider":         bySettings,
 	"weir provider recover": {"On an appliance, use “Recover from this node” on the page System of that node instead.", ""},

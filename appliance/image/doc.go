@@ -2,7 +2,7 @@
 // it.
 //
 //	builder      builds the disk image, ISO, OVA and update file
-//	firstboot    configures the appliance from a cloud-init seed
+//	firstboot    configures the appliance from boot settings in cloud-init's format
 //	welcome      configures it from a web page
 //	console      the menu on its screen and serial port
 //	maintenance  the privileged operations of its System page

@@ -94,7 +94,7 @@ func TestConsole(t *testing.T) {
 		"free space": {typed: "f\nweb\nno\nf\ndb\nyes\n", did: []string{"thin db"}, says: []string{"of which 4 are locked"}},
 		"refused rollback": {typed: "b\n", on: fake{env: slots.Env{Current: "2", Previous: "1"}, noRollback: errors.New("it cannot open the data")},
 			says: []string{"not done: it cannot open the data"}},
-		"nothing":        {"\n\n", fake{unset: "attach a seed"}, nil, []string{"not set up yet", "set up a trial", "address 10.0.2.15"}},
+		"nothing":        {"\n\n", fake{unset: "attach boot settings"}, nil, []string{"not set up yet", "set up a trial", "address 10.0.2.15"}},
 		"no such letter": {"x\n", fake{}, nil, []string{`"x" is not one of the letters`}},
 		"set up by DHCP": {"s\nyes\ngw\n\n", fake{unset: "why"}, []string{"systemctl stop weir-welcome.service", "start up"}, []string{"vdb: empty", "set up as up"}},
 		"set up again":   {"s\nyes\n", fake{}, []string{"reopen"}, []string{"The data is kept"}},

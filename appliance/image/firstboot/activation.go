@@ -119,7 +119,7 @@ func (a *Activation) apply(ctx context.Context, p *Plan) (result api.SetupResult
 // previousSettings returns the saved settings, or ones without roles. It keeps unreadable settings under another name.
 func (m *Machine) previousSettings() (*Settings, error) {
 	s, err := m.savedSettings()
-	if errors.Is(err, ErrSeed) {
+	if errors.Is(err, ErrSettings) {
 		s, err = nil, m.setAside()
 	}
 	if s == nil {

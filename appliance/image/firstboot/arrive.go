@@ -10,11 +10,11 @@ import (
 // poll is the interval between checks for new disks.
 const poll = 100 * time.Millisecond
 
-// awaitDataDisk waits, for at most m.Wait, until the data disk with UUID id appears. If id is empty, any seed or data disk
-// will do. The wait is needed because drivers detect disks asynchronously.
+// awaitDataDisk waits, for at most m.Wait, until the data disk with UUID id appears. If id is empty, any data disk or medium with
+// boot settings will do. The wait is needed because drivers detect disks asynchronously.
 func (m *Machine) awaitDataDisk(ctx context.Context, id string) error {
 	for end := time.Now().Add(m.Wait); time.Now().Before(end); {
-		if len(m.dataDisks(id)) > 0 || id == "" && len(m.labelled(seedLabels...)) > 0 {
+		if len(m.dataDisks(id)) > 0 || (id == "" && len(m.labelled(noCloudLabels...)) > 0) {
 			return nil
 		}
 		if err := sleep(ctx, poll); err != nil {

@@ -44,7 +44,7 @@ func isAttached(configuration api.NetworkCard, attached []api.NetworkCard) bool 
 // bindCards returns the saved configurations with the hardware addresses of the cards to which they apply.
 //
 // The configuration of a card that is gone passes to a card without a configuration: to the one with the same name, or else to the
-// only one. That needs both a name and a hardware address, which the forms save for every card. A seed gives only one of them, and
+// only one. That needs both a name and a hardware address, which the forms save for every card. Boot settings give only one of them, and
 // may have left out a card in order to use DHCP there.
 func (m *Machine) bindCards(saved []api.NetworkCard) []api.NetworkCard {
 	attached := m.attachedCards()

@@ -91,7 +91,7 @@ func TestReplacedCardAppearsLate(t *testing.T) {
 	b.wantAddresses(t, "10.0.0.5/24")
 }
 
-func TestCardsOfASeed(t *testing.T) {
+func TestCardsInBootSettings(t *testing.T) {
 	for card, found := range map[string]bool{
 		"mac: 00:15:5D:01:02:04": true,
 		"mac: 00-15-5D-01-02-04": true,
@@ -103,7 +103,7 @@ func TestCardsOfASeed(t *testing.T) {
 			b := newBench(t)
 			b.disk(t, "vdb", 1<<30)
 			b.attachCards(t, "00:15:5d:01:02:04")
-			b.seed(t, "weir: {format_data_disk: true, roles: {up: {}}, cards: [{"+card+", address: 192.0.2.5/24}]}", "instance-id: one")
+			b.attachSettings(t, "weir: {format_data_disk: true, roles: {up: {}}, cards: [{"+card+", address: 192.0.2.5/24}]}", "instance-id: one")
 			_, err := b.Setup(t.Context())
 			must(t, err)
 			if found {

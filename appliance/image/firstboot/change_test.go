@@ -54,7 +54,7 @@ func runningNode(t *testing.T) *bench {
 		}
 		return run(ctx, args...)
 	}
-	b.seed(t, `weir: {format_data_disk: true, roles: {provider: {admin: ":8480", advertise: "10.0.0.99:8481"}}}`, "instance-id: one")
+	b.attachSettings(t, `weir: {format_data_disk: true, roles: {provider: {admin: ":8480", advertise: "10.0.0.99:8481"}}}`, "instance-id: one")
 	b.boot(t)
 	return b
 }
@@ -89,13 +89,13 @@ func TestReplaceRoleSettings(t *testing.T) {
 	b.contains(t, "etc/weir/provider.yaml", "replicas: 2 # two racks")
 }
 
-func TestBadLaterSeed(t *testing.T) {
+func TestBadLaterBootSettings(t *testing.T) {
 	for roles, cause := range map[string]string{"{gateway: {token: x}}": "token", "{provider: {certs: /missing}}": "the cause"} {
 		b := runningNode(t)
 		saved := b.read(t, savedPath)
-		b.seed(t, "weir: {network: {address: 10.9.9.9/8}, roles: "+roles+"}", "instance-id: two")
+		b.attachSettings(t, "weir: {network: {address: 10.9.9.9/8}, roles: "+roles+"}", "instance-id: two")
 		b.boot(t)
-		must(t, b.ConfirmSeed(t.Context()))
+		must(t, b.ConfirmBootSettings(t.Context()))
 		b.contains(t, "etc/weir/provider.yaml", "10.0.0.99:8481")
 		b.contains(t, "etc/systemd/network/10-weir.network", "DHCP=yes")
 		if b.read(t, savedPath) != saved || !strings.Contains(b.LastError(), cause) {

@@ -21,7 +21,7 @@ const (
 	lockPath  = "run/weir/lock"
 )
 
-// WelcomeUnit is the service that serves the set-up form, and that confirms a later seed.
+// WelcomeUnit is the service that serves the set-up form, and that confirms later boot settings.
 const WelcomeUnit = "weir-welcome.service"
 
 // ErrIsSetUp means that the appliance is already configured.
@@ -35,7 +35,7 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	if err == nil || ctx.Err() != nil {
 		return roles, err
 	}
-	hasMedia := len(m.labelled(seedLabels...)) > 0 || len(m.dataDisks("")) > 0
+	hasMedia := len(m.labelled(noCloudLabels...)) > 0 || len(m.dataDisks("")) > 0
 	isNew := !hasMedia && m.savedDataDiskID() == ""
 	if isNew || errors.Is(err, ErrNoSettings) {
 		m.Say("%v", err)
@@ -45,7 +45,7 @@ func (m *Machine) SetupOrAsk(ctx context.Context) ([]string, error) {
 	network := m.networkSettings()
 	m.awaitCards(ctx, network)
 	asks := errors.Join(m.removeRoleConfigs(), m.writeRunFile(unsetPath, []byte(err.Error())), m.writeNetwork(network))
-	if errors.Is(err, ErrNoSettings) || errors.Is(err, ErrNoDisk) || errors.Is(err, ErrSeed) {
+	if errors.Is(err, ErrNoSettings) || errors.Is(err, ErrNoDisk) || errors.Is(err, ErrSettings) {
 		return nil, asks
 	}
 	return nil, errors.Join(err, asks)
@@ -57,7 +57,7 @@ func (m *Machine) UnconfiguredReason() string {
 	return string(b)
 }
 
-// Configure applies s to an unconfigured appliance, as Setup does with a seed. The caller must start the returned
+// Configure applies s to an unconfigured appliance, as Setup does with boot settings. The caller must start the returned
 // roles. Configure can be repeated after a failure or an interruption at any step, because it saves the settings only
 // after it has applied them.
 func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
@@ -77,7 +77,7 @@ func (m *Machine) Configure(ctx context.Context, s Settings) ([]string, error) {
 	}
 	k, err := m.savedSettings()
 	switch {
-	case errors.Is(err, ErrSeed): // the saved settings are invalid; keep them under another name
+	case errors.Is(err, ErrSettings): // the saved settings are invalid; keep them under another name
 		m.Say("%v", err)
 		err = m.setAside()
 	case k != nil && !k.same(&s):

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/target/errkind"
 )
 
-// An appliance without a seed asks for its settings and remembers the answers.
+// An appliance without boot settings asks for its settings and remembers the answers.
 func TestAsked(t *testing.T) {
 	b := newBench(t)
 	disk := b.disk(t, "vdb", 1<<30)

@@ -60,7 +60,7 @@ func TestCutOff(t *testing.T) {
 		run := b.Run
 		b.Memory = &memory{}
 		b.disk(t, "vdb", 1<<30)
-		b.seed(t, user, "instance-id: one")
+		b.attachSettings(t, user, "instance-id: one")
 		count := b.cutAt(n)
 		if _, err := b.Setup(t.Context()); *count < n {
 			if err != nil || n < 8 {

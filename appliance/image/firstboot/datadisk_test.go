@@ -25,10 +25,10 @@ func (m *memory) SetDataDisk(_ context.Context, id string) error {
 	return m.fail
 }
 
-// written marks the seed's disk as writable, so that a server could have written it.
+// written marks the medium with the boot settings as writable, so that a server could have written it.
 func (b *bench) written(t *testing.T) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(b.Sys, "block/seed/ro"), []byte("0\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(b.Sys, "block/medium/ro"), []byte("0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -43,15 +43,15 @@ func (b *bench) formatted() int {
 	return n
 }
 
-// Once the appliance is set up, a seed on a disk that a server could write to is ignored. A seed on a read-only medium is used.
-func TestSeedOfAServer(t *testing.T) {
+// Once the appliance is set up, boot settings are used from a read-only medium, and ignored on a disk that a server could write to.
+func TestBootSettingsOfAServer(t *testing.T) {
 	for _, remembers := range []bool{true, false} {
 		b := newBench(t)
 		if remembers {
 			b.Memory = &memory{}
 		}
 		disk := b.disk(t, "vdb", 1<<30)
-		b.seed(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
+		b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
 		b.written(t) // the first one may be on any disk
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"gateway"}) {
 			t.Fatalf("roles %v, %v", roles, err)
@@ -59,22 +59,22 @@ func TestSeedOfAServer(t *testing.T) {
 		if remembers && b.Memory.(*memory).id != extID(disk) {
 			t.Errorf("remembered is %q, want %q", b.Memory.(*memory).id, extID(disk))
 		}
-		b.seed(t, "weir: {roles: {up: {}}}", "instance-id: two")
+		b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: two")
 		b.written(t)
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"gateway"}) {
-			t.Errorf("a server's seed: %v, %v", roles, err)
+			t.Errorf("boot settings that a server could write: %v, %v", roles, err)
 		}
-		b.seed(t, "weir: {roles: {up: {}}}", "instance-id: two")
+		b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: two")
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
-			t.Errorf("a read-only seed: %v, %v", roles, err)
+			t.Errorf("a read-only medium: %v, %v", roles, err)
 		}
-		must(t, b.ConfirmSeed(t.Context()))
+		must(t, b.ConfirmBootSettings(t.Context()))
 		if _, err := os.Stat(b.etc("gateway.yaml")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the role of before would start too: %v", err)
 		}
-		b.seed(t, "weir: 5", "instance-id: three")
+		b.attachSettings(t, "weir: 5", "instance-id: three")
 		if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
-			t.Errorf("a bad seed stops an appliance that is set up: %v, %v", roles, err)
+			t.Errorf("bad boot settings stop an appliance that is set up: %v, %v", roles, err)
 		}
 	}
 }
@@ -105,7 +105,7 @@ func TestDataDiskOfAServer(t *testing.T) {
 	b := newBench(t)
 	b.Memory = &memory{}
 	own := b.disk(t, "vdb", 1<<30)
-	b.seed(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
+	b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
 	if _, err := b.Setup(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestMarkInAFile(t *testing.T) {
 		if got := isHalfFormatted(disk); got == whole {
 			t.Errorf("file system on all of the disk %v: cut off %v", whole, got)
 		}
-		b.seed(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
+		b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
 		if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 1 || (b.formatted() > 0) == whole {
 			t.Errorf("file system on all of the disk %v: %v, %v, ran %q", whole, roles, err, b.ran)
 		}
@@ -180,13 +180,13 @@ func TestMemoryFails(t *testing.T) {
 	b := newBench(t)
 	b.Memory = &memory{fail: errCut}
 	b.disk(t, "vdb", 1<<30)
-	b.seed(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
+	b.attachSettings(t, "weir: {format_data_disk: true, roles: {gateway: {}}}", "instance-id: one")
 	if roles, err := b.SetupOrAsk(t.Context()); err != nil || len(roles) != 1 || b.UnconfiguredReason() != "" {
 		t.Errorf("%v, %v, %q", roles, err, b.UnconfiguredReason())
 	}
 }
 
-// Update keys from a seed whose settings could not be applied are not trusted.
+// Update keys from boot settings that could not be applied are not trusted.
 func TestKeysOfBefore(t *testing.T) {
 	b := newBench(t)
 	if err := errors.Join(os.MkdirAll(b.etc(""), 0o755), b.trust([]string{"ed25519:x"}), b.trust(nil)); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/raftstore/disk"
 )
 
-// manualInstance is the instance ID of settings that did not come from a seed.
+// manualInstance is the instance ID of settings that did not come from boot settings.
 const manualInstance = "by hand"
 
 // Ports are the TCP ports that a set-up gives to the roles.

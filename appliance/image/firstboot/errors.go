@@ -12,10 +12,10 @@ import (
 
 const lastErrorPath = "run/weir/error"
 
-// inputError is an ErrSeed and an api.ErrInvalid, without their texts.
+// inputError is an ErrSettings and an api.ErrInvalid, without their texts.
 type inputError struct{ error }
 
-func (e inputError) Unwrap() []error { return []error{ErrSeed, api.ErrInvalid, e.error} }
+func (e inputError) Unwrap() []error { return []error{ErrSettings, api.ErrInvalid, e.error} }
 
 // refuse returns an error about the user's input. field is the JSON name of the wrong field, or "".
 func refuse(field, format string, args ...any) error {

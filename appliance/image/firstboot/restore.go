@@ -14,7 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/durable"
 )
 
-// backupBytesMax limits the size of a backup on a seed, which is held in memory until the data disk is mounted.
+// backupBytesMax limits the size of a backup beside the boot settings. The backup is held in memory until the data disk is mounted.
 const backupBytesMax = 64 << 20
 
 // readBackups reads the configuration backups next to user-data: up.tar, gateway.tar or provider.tar.
@@ -43,7 +43,7 @@ func (m *Machine) restore(backups map[string][]byte) error {
 			return err
 		}
 		if _, err := backup.Load(bytes.NewReader(backups[role]), part); err != nil {
-			return fmt.Errorf("%w: %s.tar: %w", ErrSeed, role, err)
+			return fmt.Errorf("%w: %s.tar: %w", ErrSettings, role, err)
 		}
 		if err := m.chownAll(part); err != nil {
 			return err

@@ -25,8 +25,8 @@ func backupOf(t *testing.T, text string) []byte {
 	return b.Bytes()
 }
 
-// A new appliance restores a role's configuration from its seed once, and never over the role's existing data.
-func TestBackupOnSeed(t *testing.T) {
+// A new appliance restores a role's configuration from the medium with its boot settings once, and never over the role's existing data.
+func TestBackupBesideBootSettings(t *testing.T) {
 	const key = "var/lib/weir/gateway/certs/node.key"
 	b := newBench(t)
 	var owned []string
@@ -35,16 +35,16 @@ func TestBackupOnSeed(t *testing.T) {
 		return nil
 	}
 	b.disk(t, "vdb", 1<<30)
-	b.seed(t, goodSeed, "instance-id: one")
+	b.attachSettings(t, goodUserData, "instance-id: one")
 	lay := func(content []byte) {
 		t.Helper()
-		if err := os.WriteFile(filepath.Join(b.Dev, "seed.gateway"), content, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(b.Dev, "medium.gateway"), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	whole := backupOf(t, "first")
 	lay(whole[:len(whole)-2000])
-	if _, err := b.Setup(t.Context()); !errors.Is(err, ErrSeed) || !errors.Is(err, backup.ErrDamaged) {
+	if _, err := b.Setup(t.Context()); !errors.Is(err, ErrSettings) || !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("a backup that is cut off: %v", err)
 	}
 	lay(whole)
@@ -55,7 +55,7 @@ func TestBackupOnSeed(t *testing.T) {
 		t.Errorf("the role may not read it; it owns %q", owned)
 	}
 	lay(backupOf(t, "second"))
-	b.seed(t, goodSeed, "instance-id: two")
+	b.attachSettings(t, goodUserData, "instance-id: two")
 	if _, err := b.Setup(t.Context()); err != nil || b.read(t, key) != "first" {
 		t.Errorf("what the role holds was replaced, or %v", err)
 	}

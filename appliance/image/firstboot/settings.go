@@ -20,15 +20,15 @@ import (
 	"github.com/weirstor/weir/appliance/image/slots"
 )
 
-// ErrSeed means that a seed or the saved settings are invalid.
-var ErrSeed = errors.New("settings of the appliance")
+// ErrSettings means that the boot settings or the saved settings are invalid.
+var ErrSettings = errors.New("settings of the appliance")
 
 // Roles lists the roles that an appliance can run. "up" is gateway and provider in one process.
 var Roles = []string{roleUp, roleGateway, roleProvider}
 
 // Settings is the configuration of an appliance.
 type Settings struct {
-	Instance       string               `yaml:"instance"` // instance ID of the seed that they came from
+	Instance       string               `yaml:"instance"` // instance ID of the boot settings that they came from
 	Hostname       string               `yaml:"hostname,omitempty"`
 	FormatDataDisk bool                 `yaml:"format_data_disk,omitempty"` // allows formatting an empty disk
 	Network        *Network             `yaml:"network,omitempty"`          // of all cards; nil: DHCP
@@ -38,7 +38,7 @@ type Settings struct {
 	Files          map[string]string    `yaml:"files,omitempty"`            // content by path below /etc/weir, such as certificates
 	UpdateKeys     []string             `yaml:"update_keys,omitempty"`      // public keys trusted to sign updates
 
-	backups map[string][]byte // configuration backups from the seed, by role; not saved
+	backups map[string][]byte // configuration backups from the boot settings, by role; not saved
 }
 
 // Network is a static network configuration.
@@ -48,12 +48,12 @@ type Network struct {
 	DNS     []string `yaml:"dns,omitempty"`
 }
 
-// seedBytesMax bounds each file of a seed.
-const seedBytesMax = 4 << 20
+// bootFileBytesMax bounds each file of the boot settings.
+const bootFileBytesMax = 4 << 20
 
-// ParseSeed parses the two files of a seed. It ignores top-level keys in user-data other than hostname and weir, which
+// ParseBootSettings parses the two files of the boot settings. It ignores top-level keys in user-data other than hostname and weir, which
 // belong to other software. An unknown key below weir is an error.
-func ParseSeed(userData, metaData []byte) (Settings, error) {
+func ParseBootSettings(userData, metaData []byte) (Settings, error) {
 	var meta struct {
 		Instance string `yaml:"instance-id"`
 		Hostname string `yaml:"local-hostname"`
@@ -62,21 +62,21 @@ func ParseSeed(userData, metaData []byte) (Settings, error) {
 		Hostname string    `yaml:"hostname"`
 		Weir     yaml.Node `yaml:"weir"`
 	}
-	if len(userData) > seedBytesMax || len(metaData) > seedBytesMax {
-		return Settings{}, fmt.Errorf("%w: a file of the boot settings is larger than %d bytes", ErrSeed, seedBytesMax)
+	if len(userData) > bootFileBytesMax || len(metaData) > bootFileBytesMax {
+		return Settings{}, fmt.Errorf("%w: a file of the boot settings is larger than %d bytes", ErrSettings, bootFileBytesMax)
 	}
 	if err := yaml.Unmarshal(metaData, &meta); err != nil {
-		return Settings{}, fmt.Errorf("%w: meta-data: %w", ErrSeed, explain(metaData, err))
+		return Settings{}, fmt.Errorf("%w: meta-data: %w", ErrSettings, explain(metaData, err))
 	}
 	if err := yaml.Unmarshal(userData, &user); err != nil {
-		return Settings{}, fmt.Errorf("%w: user-data: %w", ErrSeed, explain(userData, err))
+		return Settings{}, fmt.Errorf("%w: user-data: %w", ErrSettings, explain(userData, err))
 	}
 	if user.Weir.Kind != yaml.MappingNode {
-		return Settings{}, fmt.Errorf("%w: user-data has no key weir", ErrSeed)
+		return Settings{}, fmt.Errorf("%w: user-data has no key weir", ErrSettings)
 	}
 	b, err := yaml.Marshal(&user.Weir)
 	if err != nil {
-		return Settings{}, fmt.Errorf("%w: %w", ErrSeed, err)
+		return Settings{}, fmt.Errorf("%w: %w", ErrSettings, err)
 	}
 	s, err := decode(b)
 	if err != nil {
@@ -101,7 +101,7 @@ func explain(b []byte, err error) error {
 func decode(b []byte) (Settings, error) {
 	var s Settings
 	if err := strict.Decode(b, &s); err != nil {
-		return s, fmt.Errorf("%w: %w", ErrSeed, err)
+		return s, fmt.Errorf("%w: %w", ErrSettings, err)
 	}
 	return s, nil
 }
@@ -120,7 +120,7 @@ func Parse(b []byte) (Settings, error) {
 		delete(s.Files, cardsFile)
 		var cards []api.NetworkCard
 		if err := yaml.Unmarshal([]byte(text), &cards); err != nil {
-			return s, fmt.Errorf("%w: %s: %w", ErrSeed, cardsFile, err)
+			return s, fmt.Errorf("%w: %s: %w", ErrSettings, cardsFile, err)
 		}
 		if reflect.DeepEqual(s.Network, mainNetwork(cards)) { // otherwise, an earlier release has changed the network since
 			s.Network, s.Cards = nil, cards
@@ -170,44 +170,44 @@ var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,62}[a-zA-Z0-9])?
 func (s *Settings) check() error {
 	switch {
 	case s.Hostname != "" && !hostname.MatchString(s.Hostname):
-		return fmt.Errorf("%w: hostname %q: want up to 64 of a-z, 0-9, dot and dash", ErrSeed, s.Hostname)
+		return fmt.Errorf("%w: hostname %q: want up to 64 of a-z, 0-9, dot and dash", ErrSettings, s.Hostname)
 	case len(s.Roles) == 0:
-		return fmt.Errorf("%w: no role is given, want one of %s", ErrSeed, strings.Join(Roles, ", "))
+		return fmt.Errorf("%w: no role is given, want one of %s", ErrSettings, strings.Join(Roles, ", "))
 	}
 	for name, node := range s.Roles {
 		if !slices.Contains(Roles, name) {
-			return fmt.Errorf("%w: role %q must be one of %s", ErrSeed, name, strings.Join(Roles, ", "))
+			return fmt.Errorf("%w: role %q must be one of %s", ErrSettings, name, strings.Join(Roles, ", "))
 		}
 		if node.Kind != yaml.MappingNode && node.Tag != "!!null" {
-			return fmt.Errorf("%w: role %s: want its configuration", ErrSeed, name)
+			return fmt.Errorf("%w: role %s: want its configuration", ErrSettings, name)
 		}
 	}
 	if _, both := s.Roles["up"]; both && len(s.Roles) > 1 {
-		return fmt.Errorf("%w: role up is a gateway and a provider together; remove the other roles", ErrSeed)
+		return fmt.Errorf("%w: role up is a gateway and a provider together; remove the other roles", ErrSettings)
 	}
 	for name := range s.Files {
 		if !filepath.IsLocal(name) || filepath.Clean(name) != name {
-			return fmt.Errorf("%w: file %q is not below /etc/weir", ErrSeed, name)
+			return fmt.Errorf("%w: file %q is not below /etc/weir", ErrSettings, name)
 		}
 	}
 	for _, server := range s.NTP {
 		if _, err := netip.ParseAddr(server); err != nil && !hostname.MatchString(server) {
-			return fmt.Errorf("%w: ntp: %q is neither a name nor an address", ErrSeed, server)
+			return fmt.Errorf("%w: ntp: %q is neither a name nor an address", ErrSettings, server)
 		}
 	}
 	for _, k := range s.UpdateKeys {
 		if _, err := slots.ParseKey(k); err != nil {
-			return fmt.Errorf("%w: update_keys: %w", ErrSeed, err)
+			return fmt.Errorf("%w: update_keys: %w", ErrSettings, err)
 		}
 	}
 	if _, taken := s.Files[cardsFile]; taken {
-		return fmt.Errorf("%w: the file name %s is reserved", ErrSeed, cardsFile)
+		return fmt.Errorf("%w: the file name %s is reserved", ErrSettings, cardsFile)
 	}
 	if s.Network == nil {
 		return checkCards(s.Cards)
 	}
 	if len(s.Cards) > 0 {
-		return fmt.Errorf("%w: give either network or cards", ErrSeed)
+		return fmt.Errorf("%w: give either network or cards", ErrSettings)
 	}
 	return s.Network.check()
 }
@@ -221,7 +221,7 @@ func (s *Settings) same(other *Settings) bool {
 
 func (n *Network) check() error {
 	if _, err := netip.ParsePrefix(n.Address); err != nil {
-		return fmt.Errorf("%w: network address %q: want one like 10.0.0.5/24", ErrSeed, n.Address)
+		return fmt.Errorf("%w: network address %q: want one like 10.0.0.5/24", ErrSettings, n.Address)
 	}
 	others := slices.Clone(n.DNS)
 	if n.Gateway != "" {
@@ -229,7 +229,7 @@ func (n *Network) check() error {
 	}
 	for _, a := range others {
 		if _, err := netip.ParseAddr(a); err != nil {
-			return fmt.Errorf("%w: network: %w", ErrSeed, err)
+			return fmt.Errorf("%w: network: %w", ErrSettings, err)
 		}
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const goodSeed = `#cloud-config
+const goodUserData = `#cloud-config
 ssh_authorized_keys: [of somebody else]
 hostname: gw1
 weir:
@@ -21,8 +21,8 @@ weir:
       a certificate
 `
 
-func TestParseSeed(t *testing.T) {
-	s, err := ParseSeed([]byte(goodSeed), []byte("instance-id: i-1\nlocal-hostname: other\n"))
+func TestParseBootSettings(t *testing.T) {
+	s, err := ParseBootSettings([]byte(goodUserData), []byte("instance-id: i-1\nlocal-hostname: other\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,9 +39,9 @@ func TestParseSeed(t *testing.T) {
 	}
 }
 
-func TestSeedWithOneValueForAList(t *testing.T) {
-	const seed = "\ufeffweir: {roles: {up: {}}, ntp: 192.0.2.1, network: {address: 10.0.0.5/24, dns: 192.0.2.2}}"
-	s, err := ParseSeed([]byte(seed), nil)
+func TestBootSettingsWithOneValueForAList(t *testing.T) {
+	const userData = "\ufeffweir: {roles: {up: {}}, ntp: 192.0.2.1, network: {address: 10.0.0.5/24, dns: 192.0.2.2}}"
+	s, err := ParseBootSettings([]byte(userData), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestSeedWithOneValueForAList(t *testing.T) {
 	}
 }
 
-func TestBadSeeds(t *testing.T) {
+func TestBadBootSettings(t *testing.T) {
 	for name, user := range map[string]string{
 		"nothing":         "",
 		"not YAML":        "weir: [",
@@ -71,21 +71,21 @@ func TestBadSeeds(t *testing.T) {
 		"hostname":        "hostname: \"a b\"\nweir: {roles: {up: {}}}",
 		"a line too many": "hostname: \"a\\nb\"\nweir: {roles: {up: {}}}",
 	} {
-		if s, err := ParseSeed([]byte(user), nil); !errors.Is(err, ErrSeed) {
+		if s, err := ParseBootSettings([]byte(user), nil); !errors.Is(err, ErrSettings) {
 			t.Errorf("%s: %+v, %v", name, s, err)
 		}
 	}
-	if _, err := ParseSeed(make([]byte, seedBytesMax+1), nil); !errors.Is(err, ErrSeed) {
-		t.Errorf("a huge seed: %v", err)
+	if _, err := ParseBootSettings(make([]byte, bootFileBytesMax+1), nil); !errors.Is(err, ErrSettings) {
+		t.Errorf("huge user-data: %v", err)
 	}
 }
 
-func FuzzParseSeed(f *testing.F) {
-	f.Add([]byte(goodSeed), []byte("instance-id: i-1"))
+func FuzzParseBootSettings(f *testing.F) {
+	f.Add([]byte(goodUserData), []byte("instance-id: i-1"))
 	f.Add([]byte("weir: {roles: {up: null}}"), []byte{})
 	f.Add([]byte("weir: {roles: {up: }, cards: [{name: eth1, address: 10.0.0.5/24, dns: [], mtu: 9000}]}"), []byte{})
 	f.Fuzz(func(t *testing.T, user, meta []byte) {
-		s, err := ParseSeed(user, meta)
+		s, err := ParseBootSettings(user, meta)
 		if err != nil {
 			return
 		}

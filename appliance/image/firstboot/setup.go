@@ -36,17 +36,17 @@ const UpdateKeysName = "update-keys"
 // settingsPath is the path of the saved settings on the data disk.
 const settingsPath = "appliance/settings.yaml"
 
-// seedLabels are the file system labels of cloud-init's NoCloud datasource.
-var seedLabels = []string{"cidata", "CIDATA"}
+// noCloudLabels are the file system labels of cloud-init's NoCloud datasource.
+var noCloudLabels = []string{"cidata", "CIDATA"}
 
 func (m *Machine) data() string           { return filepath.Join(m.Root, "var/lib/weir") }
 func (m *Machine) etc(name string) string { return filepath.Join(m.Root, "etc/weir", name) }
 
 // Setup applies the appliance's settings and returns the roles to start. It runs at every boot and resumes an
-// interrupted setup. Without a seed or saved settings, it returns ErrNoSettings.
+// interrupted setup. Without boot settings or saved settings, it returns ErrNoSettings.
 //
-// A new appliance accepts a seed from any disk. Later, a protected machine could forge a seed on its own disk, so Setup
-// then accepts a seed only from a medium that such a machine cannot write to.
+// A new appliance accepts boot settings from any disk. Later, a protected machine could forge boot settings on its own disk, so Setup
+// then accepts them only from a medium that such a machine cannot write to.
 func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	id := m.savedDataDiskID()
 	if err := m.awaitDataDisk(ctx, id); err != nil {
@@ -57,15 +57,15 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 	}
-	var seed *Settings
+	var boot *Settings
 	var err error
 	asNew := id == "" && len(m.dataDisks("")) == 0
 	if asNew {
-		if seed, err = m.readSeed(ctx, true); err != nil {
+		if boot, err = m.readBootSettings(ctx, true); err != nil {
 			return nil, err
 		}
 	}
-	if err := m.mountData(ctx, id, seed != nil && seed.FormatDataDisk); err != nil {
+	if err := m.mountData(ctx, id, boot != nil && boot.FormatDataDisk); err != nil {
 		return nil, err
 	}
 	if err := m.GrowDataDisk(ctx); err != nil {
@@ -73,19 +73,19 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	}
 	s, kerr := m.savedSettings()
 	if !asNew {
-		if seed, err = m.readSeed(ctx, id == "" && s == nil && kerr == nil); err != nil && s == nil {
+		if boot, err = m.readBootSettings(ctx, id == "" && s == nil && kerr == nil); err != nil && s == nil {
 			return nil, errors.Join(kerr, err)
 		} else if err != nil {
 			m.setLastError(withPrevious(err, nil))
 		}
 	}
-	if kerr != nil && seed == nil {
+	if kerr != nil && boot == nil {
 		return nil, kerr
 	}
 	if kerr != nil {
 		s = nil
 	}
-	if s, err = m.enforce(ctx, s, seed); err != nil {
+	if s, err = m.enforce(ctx, s, boot); err != nil {
 		return nil, err
 	}
 	if err := m.saveDataDiskID(ctx); err != nil { // not a reason to keep the roles from starting
@@ -94,14 +94,14 @@ func (m *Machine) Setup(ctx context.Context) ([]string, error) {
 	return s.roles(), nil
 }
 
-// enforce applies and returns the seed's settings if its instance ID is new. Otherwise, or if that fails, it uses the
-// saved settings. A seed replaces saved settings only in ConfirmSeed.
-func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings, error) {
-	if seed != nil && (kept == nil || kept.Instance != seed.Instance) {
-		m.Say("the boot settings of instance %q are used", seed.Instance)
-		err := m.applySeed(ctx, seed, kept != nil)
+// enforce applies and returns the boot settings if their instance ID is new. Otherwise, or if that fails, it uses the
+// saved settings. Boot settings replace saved settings only in ConfirmBootSettings.
+func (m *Machine) enforce(ctx context.Context, kept, boot *Settings) (*Settings, error) {
+	if boot != nil && (kept == nil || kept.Instance != boot.Instance) {
+		m.Say("the boot settings of instance %q are used", boot.Instance)
+		err := m.applyBootSettings(ctx, boot, kept != nil)
 		if err == nil {
-			return seed, nil
+			return boot, nil
 		}
 		if kept == nil {
 			return nil, err
@@ -114,14 +114,14 @@ func (m *Machine) enforce(ctx context.Context, kept, seed *Settings) (*Settings,
 	return kept, m.apply(ctx, kept)
 }
 
-// ErrNoSettings means that there is neither a seed nor saved settings.
+// ErrNoSettings means that there are neither boot settings nor saved settings.
 var ErrNoSettings = errors.New("the appliance is not set up yet")
 
-// readSeed reads the attached seed, or returns nil if there is none. Unless anyDisk is set, it accepts only the media
-// for which explicit is true.
-func (m *Machine) readSeed(ctx context.Context, anyDisk bool) (*Settings, error) {
+// readBootSettings reads the boot settings from an attached medium, or returns nil if there are none. Unless anyDisk is set, it
+// accepts only the media for which explicit is true.
+func (m *Machine) readBootSettings(ctx context.Context, anyDisk bool) (*Settings, error) {
 	var found, others []string
-	for _, dev := range m.labelled(seedLabels...) {
+	for _, dev := range m.labelled(noCloudLabels...) {
 		if m.explicit(dev) {
 			found = append(found, dev)
 		} else {
@@ -139,26 +139,26 @@ func (m *Machine) readSeed(ctx context.Context, anyDisk bool) (*Settings, error)
 	case 0:
 		return nil, nil
 	case 1:
-		return m.parseSeed(ctx, found[0])
+		return m.readMedium(ctx, found[0])
 	}
-	return nil, fmt.Errorf("%w: %s all have boot settings; attach only one of them", ErrSeed, strings.Join(found, ", "))
+	return nil, fmt.Errorf("%w: %s all have boot settings; attach only one of them", ErrSettings, strings.Join(found, ", "))
 }
 
-func (m *Machine) parseSeed(ctx context.Context, dev string) (*Settings, error) {
-	dir := filepath.Join(m.Root, "run/weir-seed")
+func (m *Machine) readMedium(ctx context.Context, dev string) (*Settings, error) {
+	dir := filepath.Join(m.Root, "run/weir-boot-settings")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	if err := m.Run(ctx, "mount", "-o", "ro", dev, dir); err != nil {
-		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSeed, dev, err)
+		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSettings, dev, err)
 	}
-	user, uerr := readSmall(filepath.Join(dir, "user-data"), seedBytesMax)
-	meta, merr := readSmall(filepath.Join(dir, "meta-data"), seedBytesMax)
+	user, uerr := readSmall(filepath.Join(dir, "user-data"), bootFileBytesMax)
+	meta, merr := readSmall(filepath.Join(dir, "meta-data"), bootFileBytesMax)
 	backups, berr := readBackups(dir)
 	if err := errors.Join(uerr, merr, berr, m.Run(ctx, "umount", dir)); err != nil {
-		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSeed, dev, err)
+		return nil, fmt.Errorf("%w: boot settings on %s: %w", ErrSettings, dev, err)
 	}
-	s, err := ParseSeed(user, meta)
+	s, err := ParseBootSettings(user, meta)
 	if err != nil {
 		return nil, fmt.Errorf("boot settings on %s: %w", dev, err)
 	}

@@ -33,12 +33,12 @@ func newBench(t *testing.T) *bench {
 		if args[0] == "mkfs.ext4" {
 			return label(args[len(args)-2], dataLabel)
 		}
-		if seed := filepath.Join(b.Dev, "seed"); args[0] == "mount" && slices.Contains(args, seed) {
+		if medium := filepath.Join(b.Dev, "medium"); args[0] == "mount" && slices.Contains(args, medium) {
 			dir := args[len(args)-1]
-			if err := copyFile(seed+".gateway", filepath.Join(dir, "gateway.tar")); err != nil && !errors.Is(err, os.ErrNotExist) {
+			if err := copyFile(medium+".gateway", filepath.Join(dir, "gateway.tar")); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}
-			return errors.Join(copyFile(seed+".user", filepath.Join(dir, "user-data")), copyFile(seed+".meta", filepath.Join(dir, "meta-data")))
+			return errors.Join(copyFile(medium+".user", filepath.Join(dir, "user-data")), copyFile(medium+".meta", filepath.Join(dir, "meta-data")))
 		}
 		if args[0] == "mount" {
 			return os.WriteFile(filepath.Join(b.Root, "proc/self/mounts"), []byte(strings.Join(args[3:], " ")+" ext4 rw 0 0\n"), 0o600)
@@ -96,12 +96,12 @@ func (b *bench) disk(t *testing.T, name string, size int64) string {
 	return dev
 }
 
-func (b *bench) seed(t *testing.T, user, meta string) {
+func (b *bench) attachSettings(t *testing.T, user, meta string) {
 	t.Helper()
-	dev := filepath.Join(b.Dev, "seed")
+	dev := filepath.Join(b.Dev, "medium")
 	err := errors.Join(os.WriteFile(dev, nil, 0o600), os.WriteFile(dev+".user", []byte(user), 0o600), os.WriteFile(dev+".meta", []byte(meta), 0o600),
-		label(dev, "CIDATA"), os.MkdirAll(filepath.Join(b.Sys, "class/block/seed"), 0o755), os.MkdirAll(filepath.Join(b.Sys, "block/seed"), 0o755),
-		os.WriteFile(filepath.Join(b.Sys, "block/seed/ro"), []byte("1\n"), 0o600))
+		label(dev, "CIDATA"), os.MkdirAll(filepath.Join(b.Sys, "class/block/medium"), 0o755), os.MkdirAll(filepath.Join(b.Sys, "block/medium"), 0o755),
+		os.WriteFile(filepath.Join(b.Sys, "block/medium/ro"), []byte("1\n"), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestSetup(t *testing.T) {
 	} else if _, err := f.WriteAt([]byte{1}, 1<<30-1); err != nil || f.Close() != nil {
 		t.Fatal(err)
 	}
-	b.seed(t, goodSeed, "instance-id: one")
+	b.attachSettings(t, goodUserData, "instance-id: one")
 	roles, err := b.Setup(t.Context())
 	if err != nil || !slices.Equal(roles, []string{"gateway", "provider"}) {
 		t.Fatalf("roles %v, %v", roles, err)
@@ -148,22 +148,22 @@ func TestSetup(t *testing.T) {
 		t.Errorf("hostname %q", got)
 	}
 
-	// The seed is removed. Then come a new seed for the same instance and one for another instance.
-	if err := os.Remove(filepath.Join(b.Dev, "seed")); err != nil {
+	// The medium is removed. Then come new boot settings for the same instance, and for another instance.
+	if err := os.Remove(filepath.Join(b.Dev, "medium")); err != nil {
 		t.Fatal(err)
 	}
 	b.ran = nil
 	if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 2 {
-		t.Errorf("without the seed: %v, %v", roles, err)
+		t.Errorf("without the medium: %v, %v", roles, err)
 	}
 	if slices.ContainsFunc(b.ran, func(s string) bool { return strings.HasPrefix(s, "mkfs") }) {
 		t.Errorf("a disk was formatted again: %q", b.ran)
 	}
-	b.seed(t, "weir: {roles: {up: {}}}", "instance-id: one")
+	b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: one")
 	if roles, err := b.Setup(t.Context()); err != nil || len(roles) != 2 {
 		t.Errorf("the same instance: %v, %v", roles, err)
 	}
-	b.seed(t, "weir: {roles: {up: {}}}", "instance-id: two")
+	b.attachSettings(t, "weir: {roles: {up: {}}}", "instance-id: two")
 	if roles, err := b.Setup(t.Context()); err != nil || !slices.Equal(roles, []string{"up"}) {
 		t.Errorf("another instance: %v, %v", roles, err)
 	}
@@ -176,14 +176,14 @@ func TestNothingIsFormatted(t *testing.T) {
 		do   func(t *testing.T, b *bench)
 		want error
 	}{
-		"no disk":       {goodSeed, func(*testing.T, *bench) {}, ErrNoDisk},
+		"no disk":       {goodUserData, func(*testing.T, *bench) {}, ErrNoDisk},
 		"nobody agreed": {"weir: {roles: {up: {}}}", func(t *testing.T, b *bench) { b.disk(t, "vdb", 1<<30) }, ErrNoDisk},
-		"two disks": {goodSeed, func(t *testing.T, b *bench) {
+		"two disks": {goodUserData, func(t *testing.T, b *bench) {
 			b.disk(t, "vdb", 1<<30)
 			b.disk(t, "vdc", 1<<30)
 		}, ErrNoDisk},
-		"small": {goodSeed, func(t *testing.T, b *bench) { b.disk(t, "vdb", 1<<20) }, ErrNoDisk},
-		"a byte at the start": {goodSeed, func(t *testing.T, b *bench) {
+		"small": {goodUserData, func(t *testing.T, b *bench) { b.disk(t, "vdb", 1<<20) }, ErrNoDisk},
+		"a byte at the start": {goodUserData, func(t *testing.T, b *bench) {
 			if err := os.WriteFile(b.disk(t, "vdb", 0), append(make([]byte, 1080), 0x53), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -191,30 +191,30 @@ func TestNothingIsFormatted(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, ErrNoDisk},
-		"partitions": {goodSeed, func(t *testing.T, b *bench) {
+		"partitions": {goodUserData, func(t *testing.T, b *bench) {
 			b.disk(t, "vdb", 1<<30)
 			if err := os.Mkdir(filepath.Join(b.Sys, "block/vdb/vdb1"), 0o755); err != nil {
 				t.Fatal(err)
 			}
 		}, ErrNoDisk},
-		"held": {goodSeed, func(t *testing.T, b *bench) {
+		"held": {goodUserData, func(t *testing.T, b *bench) {
 			b.disk(t, "vdb", 1<<30)
 			if err := os.MkdirAll(filepath.Join(b.Sys, "block/vdb/holders/dm-0"), 0o755); err != nil {
 				t.Fatal(err)
 			}
 		}, ErrNoDisk},
-		"read-only": {goodSeed, func(t *testing.T, b *bench) {
+		"read-only": {goodUserData, func(t *testing.T, b *bench) {
 			b.disk(t, "vdb", 1<<30)
 			if err := os.WriteFile(filepath.Join(b.Sys, "block/vdb/ro"), []byte("1\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}, ErrNoDisk},
-		"bad seed": {"weir: 5", func(t *testing.T, b *bench) { b.disk(t, "vdb", 1<<30) }, ErrSeed},
+		"bad user-data": {"weir: 5", func(t *testing.T, b *bench) { b.disk(t, "vdb", 1<<30) }, ErrSettings},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			x.do(t, b)
-			b.seed(t, x.user, "instance-id: one")
+			b.attachSettings(t, x.user, "instance-id: one")
 			if roles, err := b.Setup(t.Context()); !errors.Is(err, x.want) {
 				t.Errorf("%v, %v, want %v", roles, err, x.want)
 			}

@@ -59,8 +59,8 @@ func bodyError(err error) error {
 
 func (s *server) state(*http.Request, []byte) (api.SetupState, error) { return s.machine.State(), nil }
 
-func (s *server) setUpFromSeed(r *http.Request, body []byte) (api.SeedResult, error) {
-	settings, err := firstboot.ParseSeed(body, nil)
+func (s *server) setUpFromUserData(r *http.Request, body []byte) (api.SeedResult, error) {
+	settings, err := firstboot.ParseBootSettings(body, nil)
 	if err != nil {
 		return api.SeedResult{}, err
 	}

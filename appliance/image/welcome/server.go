@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	seedBytesMax    = 4 << 20
-	requestBytesMax = 64 << 10
+	bootFileBytesMax = 4 << 20
+	requestBytesMax  = 64 << 10
 )
 
 var errBusy = fmt.Errorf("%w: another set-up of this appliance is in progress", api.ErrConflict)
@@ -45,7 +45,7 @@ func (s *server) handler() http.Handler {
 	mux.HandleFunc("POST /{$}", s.submitForm)
 	mux.HandleFunc("GET /continue", s.continueForm)
 	mux.HandleFunc("GET /api/v1/appliance", call(s, 0, s.state))
-	mux.HandleFunc("POST /api/v1/appliance", call(s, seedBytesMax, s.setUpFromSeed))
+	mux.HandleFunc("POST /api/v1/appliance", call(s, bootFileBytesMax, s.setUpFromUserData))
 	mux.HandleFunc("POST /api/v1/appliance/setup", call(s, requestBytesMax, s.setUp))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -93,7 +93,7 @@ func (s *server) end(o outcome) {
 func problemOf(err error) api.Problem {
 	p := *api.ProblemOf(err)
 	switch {
-	case errors.Is(err, firstboot.ErrSeed), errors.Is(err, firstboot.ErrNoDisk), errors.Is(err, api.ErrInvalid):
+	case errors.Is(err, firstboot.ErrSettings), errors.Is(err, firstboot.ErrNoDisk), errors.Is(err, api.ErrInvalid):
 		p.Type = api.ProblemOf(api.ErrInvalid).Type
 		p.Status = http.StatusUnprocessableEntity
 	case errors.Is(err, firstboot.ErrIsSetUp):

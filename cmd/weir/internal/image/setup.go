@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// diskWait is how long the boot waits for a seed or a data disk. diskQuiet is how long the set of disks must be stable before one
+	// diskWait is how long the boot waits for boot settings or a data disk. diskQuiet is how long the set of disks must be stable before one
 	// counts as the only empty disk.
 	diskWait, diskQuiet = 10 * time.Second, time.Second
 	// bootDir is where the boot partition is mounted.
@@ -40,9 +40,9 @@ func Command() *cobra.Command {
 		c.AddCommand(&cobra.Command{Use: use, Short: short, Long: long, Args: args,
 			RunE: func(c *cobra.Command, args []string) error { return run(c.Context(), c, args) }})
 	}
-	add("setup", "Mount the data disk and install the settings", "Reads a NoCloud seed, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the seed\n"+
-		"allows it), and installs the settings for the services.", cobra.NoArgs, setUp)
-	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address. After a boot with a later seed, it instead waits for the\n"+
+	add("setup", "Mount the data disk and install the settings", "Reads the boot settings, mounts the disk labelled weir-data below /var/lib/weir (or formats an empty one, if the\n"+
+		"boot settings allow it), and installs the settings for the services.", cobra.NoArgs, setUp)
+	add("welcome", "Serve the web page for the first setup", "Serves the setup page on port 8480, and prints its address. If the boot settings have changed, it instead waits for the\n"+
 		"services, and returns to the previous settings if they do not start.", cobra.NoArgs, welcomePage)
 	add("console", "Run the console menu", "Shows the addresses and the status, and runs the commands that you type.", cobra.NoArgs, serveConsole)
 	add("confirm", "Confirm a new version once its services are up", "Waits until the services are up, and makes the running version permanent. If they are not up within ten\n"+
@@ -132,11 +132,11 @@ func rollBack(ctx context.Context, c *cobra.Command, _ []string) error {
 	return err
 }
 
-// welcomePage confirms a later seed, or serves the set-up until it is done.
+// welcomePage confirms later boot settings, or serves the set-up until it is done.
 func welcomePage(ctx context.Context, c *cobra.Command, _ []string) error {
 	m := thisMachine(c)
 	if m.UnconfiguredReason() == "" {
-		return m.ConfirmSeed(ctx)
+		return m.ConfirmBootSettings(ctx)
 	}
 	return welcome.Serve(ctx, m, func(ctx context.Context, dir, token, name string, via []string) error {
 		_, _, err := appliance.Join(ctx, dir, token, name, via)

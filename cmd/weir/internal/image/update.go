@@ -86,7 +86,7 @@ func keyCommand() *cobra.Command {
 	public := false
 	c := &cobra.Command{Use: "key FILE", Short: "Create a key for signing updates", Args: cobra.ExactArgs(1),
 		Long: "Creates an Ed25519 key, writes the private key to FILE as PEM, and prints the public key. Put that line into update_keys\n" +
-			"of a seed, or build it into the image (UPDATE_KEY=FILE make image).",
+			"of the boot settings, or build it into the image (UPDATE_KEY=FILE make image).",
 		RunE: func(c *cobra.Command, args []string) error {
 			do := slots.NewKey
 			if public {
