@@ -37,11 +37,16 @@ func (d *storedDefaults) code(c *coder) {
 // Defaults returns what SetDefaults has set. DefaultRule returns the rule that is in force.
 func (s *State) Defaults() Defaults { return s.defaults.Defaults }
 
-// FollowsDefault reports whether a group's rule changes with the default. Earlier releases did not record who chose a rule, so one
-// that equals the default counts as the default.
+// FollowsDefault reports whether a group's rule changes with the default. The rule of a retired machine does not.
 func (s *State) FollowsDefault(id ident.GroupID) bool {
 	g := s.groups[id]
-	return g != nil && !s.Retired(id) && (g.origin == RuleOutdated || g.origin != RuleOwn && s.RuleOf(id) == s.DefaultRule())
+	return g != nil && !s.Retired(id) && (g.origin == RuleOutdated || s.hasDefaultRule(g))
+}
+
+// hasDefaultRule reports whether a group has the present default rule. Earlier releases did not record who chose a rule, so one
+// that equals the default counts as the default.
+func (s *State) hasDefaultRule(g *group) bool {
+	return g.origin != RuleOutdated && g.origin != RuleOwn && s.RuleOf(g.id) == s.DefaultRule()
 }
 
 // SetDefaults replaces the parts of the defaults that it has.

@@ -55,6 +55,23 @@ func TestLocksOfARetiredMachineExpire(t *testing.T) {
 	c.must(&DeleteGroup{id, g.Term})
 }
 
+// A retirement can be canceled, and promises to keep the recovery points until it ends. That includes the points of the journal.
+func TestRetiredMachineKeepsItsJournal(t *testing.T) {
+	c, id := upgraded(t, Rule{Last: 1}), groupID(1)
+	g, _ := c.s.Group(id)
+	record, _ := proto.Marshal(&rpc.MachineRecord{Retirement: &rpc.Retirement{Since: 5, KeepDays: 14}})
+	for _, cmd := range []Command{
+		&ChangeMachine{Group: id, Term: g.Term, Record: string(record)},
+		&SetJournalDefaults{SetDefaults: *defaultRule(Rule{Last: 2}), Seconds: 3600},
+	} {
+		c.must(cmd)
+		c.s = restored(t, snapshotOf(t, c.s))
+		if got := c.s.JournalOf(id); got != DefaultJournal {
+			t.Errorf("after %T, the journal has a length of %v, want %v", cmd, got, DefaultJournal)
+		}
+	}
+}
+
 // TestStoredDefaults reads a snapshot with defaults and a retired machine, and recovers a cluster from it.
 func TestStoredDefaults(t *testing.T) {
 	b, err := os.ReadFile("testdata/defaults.snapshot")

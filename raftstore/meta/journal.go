@@ -19,7 +19,7 @@ func (s *State) JournalOf(id ident.GroupID) time.Duration {
 	switch {
 	case g == nil:
 		return 0
-	case g.origin != RuleOutdated && s.FollowsDefault(id):
+	case s.hasDefaultRule(g):
 		return s.DefaultJournalLength()
 	}
 	return time.Duration(g.journal) * time.Second
@@ -86,9 +86,20 @@ func (m *SetJournalDefaults) apply(s *State, index uint64) Result {
 	if err := CheckJournalLength(m.Seconds); err != nil {
 		return Result{Err: err}
 	}
+	// The previous default becomes a retired machine's own rule, together with its journal.
+	retired := map[*group]time.Duration{}
+	for id, g := range s.groups {
+		if s.Retired(id) {
+			retired[g] = s.JournalOf(id)
+		}
+	}
 	r := m.SetDefaults.apply(s, index)
-	if r.Err == nil && m.HasRule {
-		s.defaults.journal = m.Seconds
+	if r.Err != nil || !m.HasRule {
+		return r
+	}
+	s.defaults.journal = m.Seconds
+	for g, length := range retired {
+		g.journal = uint32(length / time.Second)
 	}
 	return r
 }
