@@ -1525,9 +1525,12 @@ func (*NamePointReply) Descriptor() ([]byte, []int) {
 }
 
 type DeletePointsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Points        []*Point               `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
-	Override      bool                   `protobuf:"varint,2,opt,name=override,proto3" json:"override,omitempty"` // the minimum retention does not apply; it counts only if the caller is a node
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Points   []*Point               `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
+	Override bool                   `protobuf:"varint,2,opt,name=override,proto3" json:"override,omitempty"` // the minimum retention does not apply; it counts only if the caller is a node
+	// The points have expired, so they are deleted as a retention rule would delete them: the journal keeps them, and named, locked and
+	// pinned points stay without an error. Nodes before release 0.7.0 ignore this field.
+	Expired       bool `protobuf:"varint,3,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1572,6 +1575,13 @@ func (x *DeletePointsRequest) GetPoints() []*Point {
 func (x *DeletePointsRequest) GetOverride() bool {
 	if x != nil {
 		return x.Override
+	}
+	return false
+}
+
+func (x *DeletePointsRequest) GetExpired() bool {
+	if x != nil {
+		return x.Expired
 	}
 	return false
 }
@@ -5387,10 +5397,11 @@ const file_provider_proto_rawDesc = "" +
 	"\x10NamePointRequest\x12$\n" +
 	"\x05point\x18\x01 \x01(\v2\x0e.weir.v1.PointR\x05point\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x10\n" +
-	"\x0eNamePointReply\"Y\n" +
+	"\x0eNamePointReply\"s\n" +
 	"\x13DeletePointsRequest\x12&\n" +
 	"\x06points\x18\x01 \x03(\v2\x0e.weir.v1.PointR\x06points\x12\x1a\n" +
-	"\boverride\x18\x02 \x01(\bR\boverride\"-\n" +
+	"\boverride\x18\x02 \x01(\bR\boverride\x12\x18\n" +
+	"\aexpired\x18\x03 \x01(\bR\aexpired\"-\n" +
 	"\x11DeletePointsReply\x12\x18\n" +
 	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\xe0\x01\n" +
 	"\rRetentionRule\x12\x12\n" +

@@ -276,6 +276,28 @@ func TestJournalRule(t *testing.T) {
 	testenv.Until(t, "the status shows the journal", func() bool { return strings.Contains(weir(t, ctx, d, "status"), "the journal reaches back to") })
 }
 
+// The journal starts at a stored point, which may be a snapshot. The expiry of that snapshot must not remove the seconds after it.
+//
+//weir:extra
+func TestJournalOutlastsAnExpiredSnapshot(t *testing.T) {
+	ctx := testContext(t, 3*time.Minute)
+	d := start(t, ctx, upSpec(t, "--volume", "v:1M"))
+	weir(t, ctx, d, "snapshot", "retention", "v", "--keep-last", "0")
+	weir(t, ctx, d, "snapshot", "create", "v@first")
+	m := newJournalModel(t, ctx, d, make([]byte, 1<<20))
+	m.writeSeconds(d, 4)
+	awaitRetention(t, ctx, d, "v")
+
+	weir(t, ctx, d, "snapshot", "name", "v@first", "first", "--expire", "1s")
+	testenv.Until(t, "the snapshot has expired", func() bool { return !strings.Contains(weir(t, ctx, d, "snapshot", "list", "v"), "first") })
+	awaitRetention(t, ctx, d, "v")
+	for _, second := range m.seconds {
+		if got, _ := m.export(d, second); !bytes.Equal(got, second.content) {
+			t.Errorf("the second %s cannot be recovered", second.text())
+		}
+	}
+}
+
 func (m *journalModel) compareNamed(d *harness.Daemon, name string, want journalSecond) {
 	got := make([]byte, len(want.content))
 	m.must(dialNBD(m.t, d, "v@"+name).ReadAt(got, 0))

@@ -169,7 +169,7 @@ func (s *Catalog) deletePointsOf(ctx context.Context, g *group.Group, r group.Re
 		if gone[p.GetNumber()] || p.GetName() != "" || p.GetLockedSeconds() > 0 || !contains(p, r.ID) {
 			continue
 		}
-		switch err := dropPoint(ctx, s.cluster.Calls, p, false); {
+		switch err := dropPoint(ctx, s.cluster.Calls, p, byRequest, false); { // the journal of an idle group would keep the volume for ever
 		case err == nil, errors.Is(err, rpc.ErrUnknown): // the retention rule may have been faster
 			gone[p.GetNumber()] = true
 			deleted++

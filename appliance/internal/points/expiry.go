@@ -100,7 +100,7 @@ func (s *Catalog) expire(ctx context.Context, g *group.Group, e group.Expiry) er
 			return fmt.Errorf("group %s: %w", o.group, err)
 		}
 	}
-	return s.dropTogether(ctx, append(others, groupPoint{g.Name, p}), e.Name+" (expired)")
+	return s.dropTogether(ctx, append(others, groupPoint{g.Name, p}), e.Name+" (expired)", byExpiry)
 }
 
 // findExpiring returns the snapshot that e refers to, and the provider's time, which is zero if the provider does not report it. If

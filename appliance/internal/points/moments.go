@@ -199,13 +199,13 @@ func (s *Catalog) DeleteMoment(ctx context.Context, group, point string) error {
 	defer timer.Stop()
 	all, err := s.momentOf(ctx, group, point)
 	if err == nil {
-		err = s.dropTogether(ctx, all, point)
+		err = s.dropTogether(ctx, all, point, byRequest)
 	}
 	return timer.Explain(err)
 }
 
 // dropTogether deletes the points in order, unless one of them is locked or pinned. label names them in messages.
-func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label string) error {
+func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label string, cause deletionCause) error {
 	for _, p := range all {
 		stall.Progress(ctx)
 		if err := s.checkDeletable(ctx, p, label); err != nil {
@@ -214,7 +214,7 @@ func (s *Catalog) dropTogether(ctx context.Context, all []groupPoint, label stri
 	}
 	for _, p := range all {
 		stall.Progress(ctx)
-		if err := s.drop(ctx, p); err != nil {
+		if err := s.drop(ctx, p, cause); err != nil {
 			return fmt.Errorf("group %s: %w", p.group, err)
 		}
 	}

@@ -192,7 +192,7 @@ func (s *Catalog) DeleteSnapshot(ctx context.Context, group, point string) error
 	if err := cmp.Or(s.checkDeletable(ctx, groupPoint{name, p}, point), s.checkNotInMoment(ctx, name, p)); err != nil {
 		return err
 	}
-	return s.drop(ctx, groupPoint{name, p})
+	return s.drop(ctx, groupPoint{name, p}, byRequest)
 }
 
 // checkDeletable refuses to delete a point that is locked or pinned. point is the name under which the user asked for p. The
@@ -211,7 +211,15 @@ func (s *Catalog) checkDeletable(ctx context.Context, p groupPoint, point string
 	return nil
 }
 
-func (s *Catalog) drop(ctx context.Context, p groupPoint) error {
+// deletionCause says why a point is deleted.
+type deletionCause int
+
+const (
+	byRequest deletionCause = iota // the point is also removed from the journal, together with an hour of the journal that starts at it
+	byExpiry                       // the journal stays complete
+)
+
+func (s *Catalog) drop(ctx context.Context, p groupPoint, cause deletionCause) error {
 	calls, override := s.cluster.Calls, s.cluster.LocalNode != nil && auth.From(ctx).Via == auth.ViaLocal
 	if st, _, _ := s.cluster.Latest(); override && st.GetMinimumDays() > 0 {
 		node, err := raftstore.DialAs(s.cluster.LocalNode)
@@ -221,7 +229,7 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint) error {
 		defer node.Close()
 		calls = rpc.NewProviderClient(node)
 	}
-	if err := dropPoint(ctx, calls, p.PointInfo, override); err != nil {
+	if err := dropPoint(ctx, calls, p.PointInfo, cause, override); err != nil {
 		return apierr.FromCluster(err)
 	}
 	s.drops.Add(1)
@@ -235,13 +243,13 @@ func (s *Catalog) drop(ctx context.Context, p groupPoint) error {
 // dropPoint removes a point's name and deletes the point. If a named point is the newest, is shown by a disk or lies within the minimum
 // retention, it stays without its name until retention deletes it. Retention may also delete it between the two calls. override lets a
 // node delete an unnamed point that the minimum retention has locked.
-func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo, override bool) error {
+func dropPoint(ctx context.Context, calls rpc.ProviderClient, p *rpc.PointInfo, cause deletionCause, override bool) error {
 	if p.GetName() != "" {
 		if _, err := calls.NamePoint(ctx, &rpc.NamePointRequest{Point: p.GetPoint()}); err != nil || p.GetMinimumOnly() {
 			return err
 		}
 	}
-	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{Points: []*rpc.Point{p.GetPoint()}, Override: override})
+	_, err := calls.DeletePoints(ctx, &rpc.DeletePointsRequest{Points: []*rpc.Point{p.GetPoint()}, Override: override, Expired: cause == byExpiry})
 	if (errors.Is(err, rpc.ErrInUse) || errors.Is(err, rpc.ErrUnknown)) && p.GetName() != "" {
 		return nil
 	}

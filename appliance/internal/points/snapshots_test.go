@@ -22,10 +22,10 @@ func (promptRetention) DeletePoints(context.Context, *rpc.DeletePointsRequest, .
 }
 
 func TestRetentionFinishesADeletion(t *testing.T) {
-	if err := dropPoint(t.Context(), promptRetention{}, &rpc.PointInfo{Name: "monday"}, false); err != nil {
+	if err := dropPoint(t.Context(), promptRetention{}, &rpc.PointInfo{Name: "monday"}, byRequest, false); err != nil {
 		t.Errorf("the snapshot is gone, but its deletion has failed: %v", err)
 	}
-	if err := dropPoint(t.Context(), promptRetention{}, &rpc.PointInfo{}, false); !errors.Is(err, rpc.ErrUnknown) {
+	if err := dropPoint(t.Context(), promptRetention{}, &rpc.PointInfo{}, byRequest, false); !errors.Is(err, rpc.ErrUnknown) {
 		t.Errorf("a point that was already gone: %v", err)
 	}
 }

@@ -72,14 +72,19 @@ func (s *PointService) DeletePoints(ctx context.Context, r *rpc.DeletePointsRequ
 	if err := s.raft.RequireLeader(ctx); err != nil {
 		return nil, err
 	}
+	prune := &meta.Prune{}
 	for _, p := range cmd.Points {
 		number := consensus.View(s.raft, func(st *meta.State) uint64 { return st.Number(p) })
 		if s.reports.PointInUse(p.Group, number) {
 			return nil, fmt.Errorf("%w: a disk shows point %s", rpc.ErrInUse, p)
 		}
+		prune.Groups = append(prune.Groups, meta.PruneGroup{Group: p.Group, Delete: []uint64{number}})
 	}
 	var deletion meta.Command = cmd
-	if r.GetOverride() && port.Caller(ctx).Role == rights.Node && consensus.View(s.raft, (*meta.State).MinimumDays) > 0 {
+	switch {
+	case r.GetExpired():
+		deletion = prune
+	case r.GetOverride() && port.Caller(ctx).Role == rights.Node && consensus.View(s.raft, (*meta.State).MinimumDays) > 0:
 		deletion = &meta.ForceDeletePoints{DeletePoints: *cmd}
 	}
 	done, err := s.raft.Propose(deletion)
