@@ -92,7 +92,10 @@ func (v *Volume) Leaves(dst []leaf.Leaf, first int64) error {
 	g := v.group
 	st := g.stacks.pin()
 	defer g.stacks.unpin(st)
-	if err := cmp.Or(v.check(0, 0), g.content.leaves(st, v.base, dst, first, nil)); err != nil {
+	if err := v.check(0, 0); err != nil {
+		return fmt.Errorf("leaves of volume %q: %w", v.name, err)
+	}
+	if err := g.content.leaves(st, v.base, dst, first, nil); err != nil {
 		return fmt.Errorf("leaves of volume %q: %w", v.name, err)
 	}
 	wanted, _ := g.wanted.ranges(v.number, first*leaf.BlockSize, (first+int64(len(dst)))*leaf.BlockSize, len(dst))

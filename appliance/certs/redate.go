@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"cmp"
 	"crypto/rand"
 	"crypto/x509"
 	"path/filepath"
@@ -65,7 +64,10 @@ func (o Own) Redate(now time.Time) error {
 		if err != nil {
 			return err
 		}
-		if err := cmp.Or(replaceCert(filepath.Join(dir, certFile), der), replaceCert(filepath.Join(dir, caFile), authority)); err != nil {
+		if err := replaceCert(filepath.Join(dir, certFile), der); err != nil {
+			return err
+		}
+		if err := replaceCert(filepath.Join(dir, caFile), authority); err != nil {
 			return err
 		}
 	}

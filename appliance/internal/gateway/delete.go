@@ -105,7 +105,10 @@ func checkDeletable(g *group.Group) error {
 // lastCommit checks that a group can be deleted, and waits until the cluster has all of its points, including the deletion of its
 // volumes.
 func lastCommit(ctx context.Context, g *group.Group) error {
-	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g), protection.SealIfEmpty(g)); err != nil {
+	if err := cmp.Or(g.Gate.Check(gate.Op{Kind: gate.DeleteGroup}), checkDeletable(g)); err != nil {
+		return err
+	}
+	if err := protection.SealIfEmpty(g); err != nil {
 		return err
 	}
 	if g.CheckReplicating() != nil || g.Purged() || len(g.Record.Get().Volumes) == 0 {

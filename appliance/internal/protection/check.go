@@ -231,7 +231,10 @@ func (m *machine) PrepareCutover(ctx context.Context, report func(api.Progress))
 	m.mu.Lock()
 	m.prepared = err == nil
 	m.mu.Unlock()
-	return cmp.Or(m.checkUndamaged(""), m.unlessRoundFailed(ctx, err))
+	if damage := m.checkUndamaged(""); damage != nil {
+		return damage
+	}
+	return m.unlessRoundFailed(ctx, err)
 }
 
 // followCheck reports the progress of a requested check. It also handles a machine that writes too much for a round to be sealed: a

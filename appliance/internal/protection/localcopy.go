@@ -158,7 +158,10 @@ func (m *machine) changesOf(v *intercept.Volume, p []byte, off int64) (changes [
 		return changes, growth, nil
 	}
 	have := make([]leaf.Leaf, blockdiff.Blocks(int64(len(p))))
-	if err := cmp.Or(m.checkWholeBlocks(v, off, int64(len(p))), v.Leaves(have, off/leaf.BlockSize)); err != nil {
+	if err := m.checkWholeBlocks(v, off, int64(len(p))); err != nil {
+		return nil, 0, err
+	}
+	if err := v.Leaves(have, off/leaf.BlockSize); err != nil {
 		return nil, 0, err
 	}
 	want := make([]leaf.Leaf, len(have))

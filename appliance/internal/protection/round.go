@@ -364,7 +364,10 @@ func (m *machine) sealLocked(r *round, in api.RoundSeal, neglected []string) (ap
 	if in.Skipped && (!r.plan.MaySkip || m.path.RoundOpen()) {
 		return api.SealedRound{}, fmt.Errorf("%w: round %s cannot be skipped", api.ErrInvalid, r.id)
 	}
-	if err := cmp.Or(m.checkActive(), m.syncRefilled(r)); err != nil {
+	if err := m.checkActive(); err != nil {
+		return api.SealedRound{}, err
+	}
+	if err := m.syncRefilled(r); err != nil {
 		return api.SealedRound{}, err
 	}
 	for _, v := range r.volumes {

@@ -182,7 +182,10 @@ func (s *Service) beginAdoption(ctx context.Context, g *rpc.GroupStatus, in Adop
 	if a.Running, err = s.checkVM(ctx, g, a); err != nil {
 		return err
 	}
-	if err := cmp.Or(s.rememberDaemon(c.Libvirt, a.VM), s.endGuard(ctx, machine, g.GetMachine().GetLive() == nil)); err != nil {
+	if err := s.rememberDaemon(c.Libvirt, a.VM); err != nil {
+		return err
+	}
+	if err := s.endGuard(ctx, machine, g.GetMachine().GetLive() == nil); err != nil {
 		return err
 	}
 	s.stopProtector(machine)

@@ -403,7 +403,10 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 		return Result{}, cmp.Or(err, api.Advise(fmt.Errorf("%w: another program has replaced the definition of VM %s during the restore, so its disks may be inconsistent",
 			api.ErrConflict, j.Domain), "restore it again"))
 	}
-	return r, cmp.Or(opt.checkLost(r.Lost), j.journal.advance(j))
+	if err := opt.checkLost(r.Lost); err != nil {
+		return r, err
+	}
+	return r, j.journal.advance(j)
 }
 
 // syncFile syncs a file or a directory. It skips one that a file server denies to this process, because closing it there has synced it.

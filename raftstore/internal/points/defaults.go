@@ -13,7 +13,10 @@ import (
 func (s *PointService) SetDefaults(ctx context.Context, r *rpc.SetDefaultsRequest) (*rpc.SetDefaultsReply, error) {
 	d := meta.Defaults{HasRule: r.GetRule() != nil, Rule: meta.ToRule(r.GetRule()),
 		HasStandby: r.GetStandby() != nil, StandbyDirectory: r.GetStandby().GetDirectory(), StandbyNode: r.GetStandby().GetNode()}
-	if err := cmp.Or(meta.CheckText("directory", d.StandbyDirectory), meta.CheckText("node", d.StandbyNode), s.raft.Consistent(ctx)); err != nil {
+	if err := cmp.Or(meta.CheckText("directory", d.StandbyDirectory), meta.CheckText("node", d.StandbyNode)); err != nil {
+		return nil, err
+	}
+	if err := s.raft.Consistent(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.levels.RequireEnabled(ctx, meta.LevelHistory); err != nil {

@@ -163,7 +163,13 @@ func (s *images) Save(ctx context.Context, p failback.Permit, snapshot string, r
 	if err != nil || plan.Guarded {
 		return p.Unsent, err
 	}
-	if err := cmp.Or(s.forget(p), s.ensureKey(p), store(s.Proc, p.Group, imagesFile, recordOf(plan, base))); err != nil || plan.Missing {
+	if err := s.forget(p); err != nil {
+		return unsent, err
+	}
+	if err := s.ensureKey(p); err != nil {
+		return unsent, err
+	}
+	if err := store(s.Proc, p.Group, imagesFile, recordOf(plan, base)); err != nil || plan.Missing {
 		return unsent, err
 	}
 	saved, err := vmrestore.SaveDifferences(ctx, target, base, s.savingOf(p), report)
@@ -230,10 +236,13 @@ func (s *images) sync(ctx context.Context, p failback.Permit, point api.Point, o
 // write makes the images equal to a pinned point, and records that.
 func (s *images) write(ctx context.Context, p failback.Permit, info *rpc.PointInfo, sighted int64, opt vmrestore.Options) error {
 	content, err := s.content(ctx, p.Machine, info)
-	if err == nil {
-		err = cmp.Or(s.ensureKey(p), s.mark(ctx, p))
-	}
 	if err != nil {
+		return err
+	}
+	if err := s.ensureKey(p); err != nil {
+		return err
+	}
+	if err := s.mark(ctx, p); err != nil {
 		return err
 	}
 	state := s.copyOf(p.Group)

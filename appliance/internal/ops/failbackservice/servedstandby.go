@@ -1,7 +1,6 @@
 package failbackservice
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -121,7 +120,10 @@ func (s standbyVolumes) Resume(ctx context.Context, p failback.Permit) error {
 	if g, err = s.awaitDecided(ctx, p.Group); err != nil {
 		return err
 	}
-	return cmp.Or(g.CheckWritable(), g.Hooks.Run(ctx, group.HookResume))
+	if err := g.CheckWritable(); err != nil {
+		return err
+	}
+	return g.Hooks.Run(ctx, group.HookResume)
 }
 
 // Undefine deletes the group, which frees its adopted disks.

@@ -37,7 +37,10 @@ func (v *serving) check(ctx context.Context) error {
 	}
 	if v.plan.State == api.FailoverMoved && v.point == nil {
 		v.stage = stageMoved
-		if err := cmp.Or(v.coordinator.checkIdle(v.failover), v.findMovedDisks()); err != nil {
+		if err := v.coordinator.checkIdle(v.failover); err != nil {
+			return err
+		}
+		if err := v.findMovedDisks(); err != nil {
 			return err
 		}
 		return v.chooseGateway(ctx, nil)

@@ -65,7 +65,10 @@ func (s *Service) beginMove(ctx context.Context, p *plan, groups groupSet, in ap
 	if d.served() {
 		return d.last, nil
 	}
-	if err := cmp.Or(s.checkMove(p, d), d.skip(in.Skip, groups)); err != nil {
+	if err := s.checkMove(p, d); err != nil {
+		return nil, err
+	}
+	if err := d.skip(in.Skip, groups); err != nil {
 		return nil, err
 	}
 	if d.last != nil && d.last.State == api.RunWaiting { // its gateway may be about to fence groups

@@ -1,7 +1,6 @@
 package restoregroup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -217,7 +216,13 @@ func (f *Follower) Take(ctx context.Context, from ident.GroupID, holder ident.UU
 		if err := g.Shared.Owner.CheckRestorable(ctx, g.Home, from); err != nil {
 			return err
 		}
-		if err := cmp.Or(f.guardLocked(ctx), f.openLocked(from, report), recordDeletedVolumes(g, from)); err != nil {
+		if err := f.guardLocked(ctx); err != nil {
+			return err
+		}
+		if err := f.openLocked(from, report); err != nil {
+			return err
+		}
+		if err := recordDeletedVolumes(g, from); err != nil {
 			return err
 		}
 		lossAccepted, err := decideLoss(ctx, g.Home, g.Cluster.Calls, from)
@@ -279,7 +284,10 @@ func (f *Follower) Release(ctx context.Context) error {
 	return f.do(ctx, func(ctx context.Context) error {
 		kept := g.Record.Get().KeptPoint()
 		f.closeFilesLocked()
-		if err := cmp.Or(f.guardLocked(ctx), prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{})); err != nil {
+		if err := f.guardLocked(ctx); err != nil {
+			return err
+		}
+		if err := prepareDir(g.Proc.Files, g.Home.RestoringDir(), group.Record{}); err != nil {
 			return err
 		}
 		inPlace := intercept.InPlace{Over: g.Path, Kept: kept.Point}

@@ -127,7 +127,10 @@ func CheckPinDir(dir string) error {
 
 // Pin makes a tracker from Attach outlive this process. It replaces whatever is pinned in dir.
 func (t *Tracker) Pin(dir string) error {
-	if err := errors.Join(CheckPinDir(dir), Remove(dir)); err != nil {
+	if err := CheckPinDir(dir); err != nil {
+		return err
+	}
+	if err := Remove(dir); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
