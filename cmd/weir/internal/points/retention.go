@@ -23,7 +23,8 @@ func retentionCommand(r *cli.Remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "retention [VOLUME]", Short: "Show the retention rule of a volume's group, or set it", Args: cobra.MaximumNArgs(1),
 		Long: "Without a --keep flag, the command shows the rule. With one, it replaces the whole rule, and the other counts become 0.\n" +
-			"If all are 0, every recovery point is kept. Only --keep-journal, given alone, leaves the counts as they are.\n\n" +
+			"If all are 0, every recovery point is kept. Only --keep-journal, given alone, leaves the counts as they are.\n" +
+			"A new rule without --keep-journal deletes the journal, unless you set it at a gateway under a minimum retention.\n\n" +
 			"A recovery point stays if any part of the rule keeps it. Snapshots, locked and served points, the newest point, and points\n" +
 			"that a standby disk holds always stay. Hours, days, weeks (from Monday), months and years are in UTC.\n\n" +
 			"The points that contain a deleted volume expire after the longest period of the rule, at the earliest a week after the deletion.",
