@@ -55,8 +55,8 @@ func onBlockDevice(h *host) storage {
 
 func onLUKS(h *host) storage {
 	const image, key = images + "luks.img", "--object secret,id=key,data=test "
-	// qemu-img measures the speed of the key derivation, and gives up if the kernel has not yet accounted any processor time.
-	h.await("qemu-img convert " + key + "-O luks -o key-secret=key,iter-time=1 /mnt/seed " + image)
+	// qemu-img fails at random with SHA-256; see overlayEncryption in package vmrestore.
+	h.run("qemu-img convert " + key + "-O luks -o key-secret=key,iter-time=1,hash-alg=sha512 /mnt/seed " + image)
 	secret := h.defineSecret("", "printf test | base64")
 	return storage{"file", "raw", "<source file='" + image + "'><encryption format='luks'><secret type='passphrase' uuid='" + secret + "'/></encryption></source>",
 		key + "--image-opts driver=luks,key-secret=key,file.filename=" + image}

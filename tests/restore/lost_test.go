@@ -63,7 +63,7 @@ func TestUndoOfAnEncryptedDisk(t *testing.T) {
 	}
 	s.Libvirt.Virsh(t, "secret-define", file([]byte("<secret private='yes'><uuid>"+uuid+"</uuid></secret>")))
 	s.Libvirt.Virsh(t, "secret-set-value", uuid, "--file", file(base64.StdEncoding.AppendEncode(nil, []byte("word"))))
-	s.Tool("qemu-img", "convert", secret, "-f", "raw", "-O", "luks", "-o", "key-secret=s,iter-time=10", file(unsent), image)
+	s.Tool("qemu-img", "convert", secret, "-f", "raw", "-O", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", file(unsent), image)
 	source := "<source file='" + image + "'/>"
 	s.Libvirt.Define(t, strings.Replace(s.Libvirt.Virsh(t, "dumpxml", "web"), source, source+"<encryption format='luks'><secret type='passphrase' uuid='"+uuid+"'/></encryption>", 1))
 	restored := s.weir("restore", "web", "--at", "good", "--yes")

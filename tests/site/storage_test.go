@@ -89,11 +89,9 @@ func (v *vm) plugEncrypted() {
 			h.Virsh(v.t, "secret-define", v.file("xml", []byte("<secret private='yes'><uuid>"+secret+"</uuid></secret>")))
 			h.Virsh(v.t, "secret-set-value", secret, "--file", phrase, "--plain")
 		}
-		// qemu-img measures the speed of the key derivation, and gives up if the kernel has not yet accounted any processor time.
-		testenv.Eventually(v.t, "qemu-img creates a LUKS image", func() error {
-			_, err := harness.Run(v.t.Context(), "qemu-img", "convert", "--object", diskSecret, "-O", "luks", "-o", "key-secret=key,iter-time=1", plain, image)
-			return err
-		})
+		// qemu-img fails at random with SHA-256; see overlayEncryption in package vmrestore.
+		_, err := harness.Run(v.t.Context(), "qemu-img", "convert", "--object", diskSecret, "-O", "luks", "-o", "key-secret=key,iter-time=1,hash-alg=sha512", plain, image)
+		v.must(err)
 		v.encrypted = v.read(image)
 	}
 	d := data.inFile("raw", v.file("luks", v.encrypted), "<encryption format='luks'><secret type='passphrase' uuid='"+secret+"'/></encryption>")

@@ -105,7 +105,7 @@ func saveEncrypted(r *rig) {
 	const uuid = "0a81f5b2-8403-7b23-c8d6-21ccc2f80d6f"
 	r.Libvirt.Virsh(r.t, "secret-define", r.file("secret", []byte("<secret private='yes'><uuid>"+uuid+"</uuid></secret>")))
 	r.Libvirt.Virsh(r.t, "secret-set-value", uuid, "--file", r.file("value", base64.StdEncoding.AppendEncode(nil, []byte("word"))))
-	r.Tool("qemu-img", "create", "--object=secret,id=s,data=word", "-f", "luks", "-o", "key-secret=s,iter-time=10", r.Images[1], "2M")
+	r.Tool("qemu-img", "create", "--object=secret,id=s,data=word", "-f", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", r.Images[1], "2M")
 	r.edit(r.Images[1]+"'/>", r.Images[1]+"'/><encryption format='luks'><secret type='passphrase' uuid='"+uuid+"'/></encryption>")
 	unsent, u, plain := content(1), r.journals()(), filepath.Join(r.Scratch, "plain")
 	copy(unsent["hdb"], "confidential")
@@ -118,6 +118,9 @@ func saveEncrypted(r *rig) {
 		if bytes.Contains(r.read(path), []byte("confidential")) {
 			r.t.Errorf("%s is not encrypted", path)
 		}
+	}
+	if !bytes.Contains(r.read(saved[0].File), []byte("sha512\x00")) {
+		r.t.Error("the LUKS header does not name SHA-512, so creating the file fails at random on a fast processor")
 	}
 	r.must(os.WriteFile(saved[0].Base, content(1)["hdb"], 0o600))
 	r.Tool("qemu-img", "convert", "--object", "secret,id=key,file="+u.KeyFile, "--image-opts", "driver=qcow2,encrypt.key-secret=key,file.filename="+saved[0].File, plain)

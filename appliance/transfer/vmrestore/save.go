@@ -76,9 +76,9 @@ func (j *job) save(ctx context.Context, d *disk, how Saving, progress progressFu
 	s.Base = s.File + ".base"
 	create := []string{"-o", fmt.Sprint("cluster_size=", overlayCluster), "-u", "-F", "raw", "-b", "./" + filepath.Base(s.Base)}
 	open := qemunbd.Options{Image: qmp.Args{"driver": "qcow2", "backing": nil}, Writable: true}
-	if vm.Encryption(d.element) != nil { // libvirt need not reveal the disk's own secret; ours is random, so it needs no slow derivation
+	if vm.Encryption(d.element) != nil { // libvirt need not reveal the disk's own secret, so the file gets another one
 		open.Object, open.Image["encrypt.key-secret"] = "secret,id=key,file="+strings.ReplaceAll(how.KeyFile, ",", ",,"), "key"
-		create = append(create, "--object", open.Object, "-o", "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10")
+		create = append(create, "--object", open.Object, "-o", overlayEncryption)
 	}
 	err = createImage(ctx, vm.Storage{Path: s.File, Format: "qcow2"}, d.chain.Size, func(overlay vm.Storage) error {
 		open.Image["file"] = qemunbd.File(overlay.Path, false)
@@ -92,6 +92,12 @@ func (j *job) save(ctx context.Context, d *disk, how Saving, progress progressFu
 	}, create...)
 	return s, err
 }
+
+// overlayEncryption has the options of qemu-img for an encrypted saved file. The passphrase is random, so it needs no slow derivation.
+//
+// QEMU measures the speed of the hash, and versions before 9.2.1 fail if the measurement ends within one tick of the kernel's clock.
+// That happens with the default, SHA-256, on a processor that has instructions for it. SHA-512 takes several ticks.
+const overlayEncryption = "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10,encrypt.hash-alg=sha512"
 
 // overlayCluster is the cluster size of a saved file. With 4 KiB, QEMU would limit the disk to 8 TiB.
 const overlayCluster = 4 * leaf.BlockSize

@@ -192,8 +192,8 @@ func encryptedDisks(r *rig) {
 	const object = "--object=secret,id=s,data=word"
 	r.Libvirt.Virsh(r.t, "secret-define", r.file("secret", []byte("<secret private='yes'><uuid>"+secretUUID+"</uuid></secret>")))
 	r.Libvirt.Virsh(r.t, "secret-set-value", secretUUID, "--file", r.file("value", base64.StdEncoding.AppendEncode(nil, []byte("word"))))
-	r.Tool("qemu-img", "create", object, "-f", "qcow2", "-o", "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=10", r.Images[0], "1M")
-	r.Tool("qemu-img", "create", object, "-f", "luks", "-o", "key-secret=s,iter-time=10", r.Images[1], "3M")
+	r.Tool("qemu-img", "create", object, "-f", "qcow2", "-o", "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=10,encrypt.hash-alg=sha512", r.Images[0], "1M")
+	r.Tool("qemu-img", "create", object, "-f", "luks", "-o", "key-secret=s,iter-time=10,hash-alg=sha512", r.Images[1], "3M")
 	r.edit(r.Images[0]+"'/>", r.Images[0]+"'/>"+encryption, r.Images[1]+"'/>", r.Images[1]+"'>"+encryption+"</source>")
 	c := twoDisks(1)
 	clear(c["hdb"][8192:][:1<<20])
