@@ -14,6 +14,7 @@ import (
 	"github.com/weirstor/weir/intercept/ident"
 	"github.com/weirstor/weir/intercept/leaf"
 	"github.com/weirstor/weir/raftstore/internal/fault"
+	"github.com/weirstor/weir/raftstore/packs"
 	"github.com/weirstor/weir/replicate/codec"
 	"github.com/weirstor/weir/replicate/pack"
 	"github.com/weirstor/weir/replicate/rpc"
@@ -193,4 +194,30 @@ func TestStuckOnStateMismatch(t *testing.T) {
 	w.sameEverywhere(c, resync.Point())
 	testenv.Until(t, "the node reports the gap", func() bool { return stuck() == nil && len(c.nodes["n1"].store.Copies.MissingPoints(w.group).Gaps) == 1 })
 	checkLost()
+}
+
+// A node retries a failed fetch for ever. It copies the point from a peer, or asks for a resync, only if the wire pack counts as missing.
+func TestDamagedWirePackCountsAsMissing(t *testing.T) {
+	c := startCluster(t, 3)
+	g, p := c.gateway(), randomPack(256<<10)
+	g.mustOpen()
+	n, holders := c.nodes["n1"], []string{"n2", "n3"}
+	for _, name := range holders {
+		wantErr(t, c.nodes[name].store.Packs.Put(g.group, p.ID, p.Bytes), nil)
+	}
+	for _, name := range holders {
+		testenv.Eventually(t, "an intact copy is fetched", func() error {
+			_, err := n.remote.FetchPack(t.Context(), g.group, p.ID)
+			return err
+		})
+		id := p.ID.String()
+		flipBit(t, filepath.Join(c.dir, name, "packs", id[2:4], id), 1000)
+	}
+	_, err := n.remote.FetchPack(t.Context(), g.group, p.ID)
+	wantErr(t, err, packs.ErrNotFound)
+
+	c.stop("n3")
+	if _, err := n.remote.FetchPack(t.Context(), g.group, p.ID); err == nil || errors.Is(err, packs.ErrNotFound) {
+		t.Errorf("an unreachable replica may have an intact copy, but the error is %v", err)
+	}
 }

@@ -139,7 +139,7 @@ func (r *RemoteReplicas) explain(ctx context.Context, p ident.Point, q *rpc.Expl
 }
 
 // FetchPack fetches a wire pack from another replica. It returns packs.ErrNotFound only if every replica answered that it
-// lacks the pack, and otherwise the errors of the calls.
+// lacks the pack or that its copy is damaged, because another attempt cannot help then. Otherwise it returns the errors of the calls.
 func (r *RemoteReplicas) FetchPack(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error) {
 	p, err := consensus.Try(r.raft, func(s *meta.State) (meta.Replicas, error) { return s.ReplicasOf(group) })
 	if err != nil {
@@ -154,12 +154,12 @@ func (r *RemoteReplicas) FetchPack(ctx context.Context, group ident.GroupID, id 
 		if err == nil {
 			return b, nil
 		}
-		if !errors.Is(err, rpc.ErrUnknown) {
+		if !errors.Is(err, rpc.ErrUnknown) && !errors.Is(err, rpc.ErrDamaged) {
 			errs = append(errs, fmt.Errorf("%s: %w", from.Name, err))
 		}
 	}
 	if len(errs) == 0 {
-		return nil, fmt.Errorf("%w: %s, at no replica of group %s", packs.ErrNotFound, id, group)
+		return nil, fmt.Errorf("%w: %s, of which no replica of group %s has an intact copy", packs.ErrNotFound, id, group)
 	}
 	return nil, fmt.Errorf("fetch pack %s: %w", id, errors.Join(errs...))
 }

@@ -40,7 +40,7 @@ type Hooks struct {
 // DecodeFunc turns wire packs into chunks; it is codec.Decode.
 type DecodeFunc func(ctx context.Context, read func(i int) ([]byte, error), to codec.Target) error
 
-// FetchFunc fetches a wire pack of the group from another node. It returns packs.ErrNotFound if no node has the pack any more.
+// FetchFunc fetches a wire pack of the group from another node. It returns packs.ErrNotFound if no node has an intact copy.
 type FetchFunc func(ctx context.Context, group ident.GroupID, id pack.ID) ([]byte, error)
 
 // Peer reads points from the other replicas of the point's group. Its methods return store.ErrNoReplica if all replicas have
