@@ -490,3 +490,32 @@ func TestWriteWhileImageIsGivenBack(t *testing.T) {
 	}
 	closeGroup(t, g)
 }
+
+// No write of the group is committed while a piece is being sent. The link may have become much slower since an earlier first sync, so
+// a later one must start with the smallest piece again.
+func TestLaterFirstSyncStartsWithASmallPiece(t *testing.T) {
+	const size = 8 * firstsync.UnitBytesMin
+	m := vfstest.NewMem(1)
+	opt := syncOptions(m)
+	opt.pieceMax = size
+	g, err := Create(scenarioDir, opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeGroup(t, g)
+	for _, name := range []string{"earlier", "later"} {
+		path := "/images/" + name
+		putImageAt(t, m, path, fill(1, size))
+		v, err := g.CreateVolume(VolumeSpec{Name: name, BlockSize: 512, Adopt: path})
+		if err != nil {
+			t.Fatal(err)
+		}
+		commit(t, g, next(t, g))
+		if progress, _ := v.FirstSync(); size-progress.Left != opt.pieceMin {
+			t.Errorf("the first piece of volume %s has %d bytes, want %d", name, size-progress.Left, opt.pieceMin)
+		}
+		for g.firstSyncs.any() {
+			commit(t, g, next(t, g))
+		}
+	}
+}

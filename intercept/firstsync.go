@@ -184,6 +184,9 @@ func (s *firstSyncs) add(b *base, m *firstsync.Map) error {
 	}
 	s.Lock()
 	defer s.Unlock()
+	if len(s.volumes) == 0 {
+		s.budget = 0 // the link may have become slower since the last first sync, and a large piece would delay all points of the group
+	}
 	s.putLocked(&firstSync{number: b.number, id: b.id, current: stored, stored: map[ident.Seq]storedMap{0: stored}})
 	return nil
 }
