@@ -72,6 +72,25 @@ func TestStreams(t *testing.T) {
 	}
 }
 
+func TestLostConnectionIsNamed(t *testing.T) {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "event: progress\ndata: {}\n\n")
+		_ = http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler)
+	}))
+	defer daemon.Close()
+	c, err := New(Options{Address: daemon.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	_, err = c.Wait(t.Context(), "v", 0, nil)
+	if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "the connection to the daemon was lost") {
+		t.Errorf("a daemon that dies during a call causes the error %v", err)
+	}
+}
+
 func TestAddresses(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	for in, want := range map[string]string{

@@ -3,6 +3,7 @@ package client
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -60,5 +61,9 @@ func readStream(r io.Reader, visit func(kind string, data []byte) (stop bool, er
 			data = []byte(value)
 		}
 	}
-	return sc.Err()
+	err := sc.Err()
+	if err == nil || errors.Is(err, bufio.ErrTooLong) {
+		return err
+	}
+	return fmt.Errorf("the connection to the daemon was lost: %w", err)
 }
