@@ -19,6 +19,7 @@ import (
 
 	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/tests/harness"
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // latency delays each call to the node, so that a step which makes one is still running when its caller is killed.
@@ -115,7 +116,7 @@ func (s *site) runAndKill(commands []command, covered map[string]bool) (step str
 		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.daemons[cmd.at].Addresses.Admin})
 		proxy.Transport = c
 		proxy.ErrorLog = log.New(io.Discard, "", 0)
-		server := httptest.NewServer(proxy)
+		server := httptest.NewServer(testenv.Buffered(proxy))
 		args := append(strings.Fields(s.binary+" "+cmd.words), "--admin", server.Listener.Addr().String(), "--token-file", s.path(cmd.at+"/run/token"))
 		_, err := harness.Run(ctx, args...)
 		server.Close()

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+
+	"github.com/weirstor/weir/tests/testenv"
 )
 
 // Front puts a proxy before the server, on loopback, and returns the address of the bucket through it. answer sees each request first,
@@ -16,7 +18,7 @@ func (s *Server) Front(answer func(http.ResponseWriter, *http.Request) bool) str
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !answer(w, r) {
-			proxy.ServeHTTP(w, r)
+			testenv.Buffered(proxy).ServeHTTP(w, r)
 		}
 	}))
 	s.t.Cleanup(front.Close)
