@@ -120,27 +120,32 @@ func (s *Service) copyRestored(ctx context.Context, r record) error {
 		return err
 	}
 	defer g.ExpectRestored(r.Number)()
+	restored := s.proc.Clock.Now() // a round begins as soon as the pause ends, and must count
 	s.pause(ctx, r, 0)
 	source, _ := s.vms.Source(r.Machine)
 	request := !r.ofServer() && !vm.RoundWouldLock(ctx, source) // the operator starts the VM next
-	if last := s.awaitRound(ctx, g, request); last != nil {
+	if last := s.awaitRound(ctx, g, restored, request); last != nil {
 		_ = awaitCounted(ctx, g, ident.Seq(last.End)) // the group's status reports a failure
 	}
 	return ctx.Err()
 }
 
-// awaitRound returns the first round that shows a moment after the call, or nil if the protection ends or the group is closed first.
-func (s *Service) awaitRound(ctx context.Context, g *group.Group, request bool) *api.SealedRound {
+// awaitRound returns the first round that shows the disks at the time since or later. It returns nil if the protection ends or the group is
+// closed first.
+func (s *Service) awaitRound(ctx context.Context, g *group.Group, since time.Time, request bool) *api.SealedRound {
 	const poll = 250 * time.Millisecond
-	began := s.proc.Clock.Now()
-	if request {
-		if release, err := g.Protector().HoldNewRound(ctx); err == nil { // if the VM is started meanwhile, the protector tries again
-			release()
+	const requestsMax = 2 // the first request may be served by a round that has inspected the disks before since
+	for attempt := 0; ; attempt++ {
+		if request && attempt < requestsMax {
+			release, err := g.Protector().HoldNewRound(ctx)
+			if err == nil {
+				release()
+			} else {
+				request = false // if the VM was started meanwhile, the protector tries again by itself
+			}
 		}
-	}
-	for {
 		p, err := s.protections.Protection(g.Name)
-		if p.Last != nil && !p.Last.Moment.Before(began) {
+		if p.Last != nil && !p.Last.Moment.Before(since) {
 			return p.Last
 		}
 		if now, _ := s.groups.Find(g.Name); err != nil || p.Ended() || now != g || backoff.Sleep(ctx, poll) != nil {
