@@ -213,7 +213,7 @@ func revert(at, group string, in api.RevertRequest) command {
 					if v == nil || !v.content.grownFrom(want) {
 						return fmt.Errorf("%s is %+v, want the content %v", x.Name, v, want)
 					}
-					if !in.Yes && !slices.ContainsFunc(out.To.Volumes, func(old api.SnapshotVolume) bool { return sameLineage(old.ID, v.ID) }) {
+					if !in.Yes && !hasLineage(out.To, v.ID) {
 						return fmt.Errorf("%s was filled from another volume without a confirmation", x.Name)
 					}
 				}
@@ -223,7 +223,8 @@ func revert(at, group string, in api.RevertRequest) command {
 }
 
 // revertByTime reverts to the time of a snapshot. It first takes the name away, so that the point may have to come from the journal, and
-// gives it back to the point that the time selects.
+// gives it back to the point that the time selects. If the snapshot lacks the volume, the command uses the name instead: the time would
+// select a point of the volume's former group, whose content the model does not know.
 func revertByTime(at, group string, in api.RevertRequest) command {
 	name := in.Point
 	c := revert(at, group, in)
@@ -236,6 +237,11 @@ func revertByTime(at, group string, in api.RevertRequest) command {
 		was, err := d.Snapshot(ctx, group, name)
 		if err != nil {
 			return nil, err
+		}
+		if in.Volume != "" {
+			if v, err := d.Volume(ctx, in.Volume); err != nil || !hasLineage(was, v.ID) {
+				return revert(at, group, in).run(ctx, w, d)
+			}
 		}
 		// From here on, an error is no refusal, because the name may be gone. Retention may delete the point before the call answers.
 		if _, err := rename(name, ""); err != nil && !errors.Is(err, api.ErrNotFound) {
@@ -268,6 +274,11 @@ func revertByTime(at, group string, in api.RevertRequest) command {
 
 // retentionPause usually suffices for retention to delete a point. The result of revertByTime does not depend on it.
 const retentionPause = 1200 * time.Millisecond
+
+// hasLineage reports whether a point contains the volume with an ID, or a volume of the same lineage.
+func hasLineage(point api.Snapshot, id string) bool {
+	return slices.ContainsFunc(point.Volumes, func(v api.SnapshotVolume) bool { return sameLineage(v.ID, id) })
+}
 
 func sameLineage(a, b string) bool {
 	x, errA := ident.ParseUUID(a)
