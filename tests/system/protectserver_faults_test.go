@@ -111,6 +111,7 @@ func TestProtectServerUnderFaults(t *testing.T) {
 		r := newServerRig(t, recipe, gateway, "200ms")
 		r.bootAndWrite()
 		r.sh(r.enroll)
+		testenv.Progress(t, "%.0f s: the server is enrolled", time.Since(r.began).Seconds())
 		r.link.Set(harness.Trouble{StallTo: true})
 		r.sh(startAgent)
 		r.interruptFirstCopy()
