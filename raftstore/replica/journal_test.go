@@ -143,7 +143,9 @@ func journalWalk(t *testing.T, seed uint64) {
 	for range 8 {
 		for range 2 + rng.IntN(5) {
 			src.step(false, nil)
-			if v := src.volumes[0]; rng.IntN(2) == 0 { // a block changes, and gets its earlier content back
+			v := src.volumes[0]
+			hasThirdBlock := len(v.content) >= 3*4096
+			if rng.IntN(2) == 0 && hasThirdBlock { // the block changes, and gets its earlier content back
 				v.write(8192, slices.Repeat([]byte{byte(rng.IntN(2))}, 4096))
 			}
 			keep = append(keep, j.commit(time.Duration(1+rng.IntN(400))*time.Second))
