@@ -130,11 +130,11 @@ func (s *Service) copyRestored(ctx context.Context, r record) error {
 	return ctx.Err()
 }
 
-// awaitRound returns the first round that shows the disks at the time since or later. It returns nil if the protection ends or the group is
+// awaitRound returns the first round whose moment is not before the given time. It returns nil if the protection ends or the group is
 // closed first.
 func (s *Service) awaitRound(ctx context.Context, g *group.Group, since time.Time, request bool) *api.SealedRound {
 	const poll = 250 * time.Millisecond
-	const requestsMax = 2 // the first request may be served by a round that has inspected the disks before since
+	const requestsMax = 2 // the first request may be served by a round that began too early to count
 	for attempt := 0; ; attempt++ {
 		if request && attempt < requestsMax {
 			release, err := g.Protector().HoldNewRound(ctx)
