@@ -14,12 +14,18 @@ import (
 // answering returns a client of a server that answers every call with status, type and body.
 func answering(t *testing.T, status int, kind, body string) *Client {
 	t.Helper()
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	return clientOf(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", kind)
 		w.WriteHeader(status)
 		_, _ = io.WriteString(w, body)
-	}))
+	})
+}
+
+// clientOf returns a client of a server that passes every call to handler.
+func clientOf(t *testing.T, handler http.HandlerFunc) *Client {
+	t.Helper()
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	s := httptest.NewServer(handler)
 	t.Cleanup(s.Close)
 	c, err := New(Options{Address: s.URL})
 	if err != nil {
@@ -73,19 +79,12 @@ func TestStreams(t *testing.T) {
 }
 
 func TestLostConnectionIsNamed(t *testing.T) {
-	t.Setenv("XDG_CACHE_HOME", t.TempDir())
-	daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	c := clientOf(t, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "event: progress\ndata: {}\n\n")
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler)
-	}))
-	defer daemon.Close()
-	c, err := New(Options{Address: daemon.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_, err = c.Wait(t.Context(), "v", 0, nil)
+	})
+	_, err := c.Wait(t.Context(), "v", 0, nil)
 	if !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(err.Error(), "the connection to the daemon was lost") {
 		t.Errorf("a daemon that dies during a call causes the error %v", err)
 	}
