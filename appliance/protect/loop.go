@@ -225,6 +225,7 @@ func (l *loop) setFailure(err error, request string) {
 	case text == l.failure:
 	case err != nil:
 		l.Logger.Warn("no new recovery point; retrying", "reason", err)
+	case l.orders.Pause != "": // the step has released the machine, and no round has run
 	default:
 		l.Logger.Info("rounds succeed again")
 	}

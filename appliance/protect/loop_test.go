@@ -1,8 +1,11 @@
 package protect
 
 import (
+	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -23,5 +26,18 @@ func TestRoundsDriftApart(t *testing.T) {
 	}
 	if slices.Max(perSecond[:]) > 12 {
 		t.Errorf("rounds in each second of the interval: %v", perSecond)
+	}
+}
+
+func TestPauseIsNotLoggedAsASuccessfulRound(t *testing.T) {
+	for pause, want := range map[string]bool{"": true, "1": false} {
+		var log strings.Builder
+		l := &loop{Options: Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+		l.setFailure(errors.New("the disk cannot be read"), "")
+		l.orders.Pause = pause
+		l.setFailure(nil, "")
+		if logged := strings.Contains(log.String(), "rounds succeed again"); logged != want || l.failure != "" {
+			t.Errorf("with the pause %q, the failure is %q, and the log is:\n%s", pause, l.failure, &log)
+		}
 	}
 }
