@@ -124,34 +124,10 @@ func (s *Service) copyRestored(ctx context.Context, r record) error {
 	s.pause(ctx, r, 0)
 	source, _ := s.vms.Source(r.Machine)
 	request := !r.ofServer() && !vm.RoundWouldLock(ctx, source) // the operator starts the VM next
-	if last := s.awaitRound(ctx, g, restored, request); last != nil {
+	if last := awaitRound(ctx, groupRounds{s, g}, restored, request); last != nil {
 		_ = awaitCounted(ctx, g, ident.Seq(last.End)) // the group's status reports a failure
 	}
 	return ctx.Err()
-}
-
-// awaitRound returns the first round whose moment is not before the given time. It returns nil if the protection ends or the group is
-// closed first.
-func (s *Service) awaitRound(ctx context.Context, g *group.Group, since time.Time, request bool) *api.SealedRound {
-	const poll = 250 * time.Millisecond
-	const requestsMax = 2 // the first request may be served by a round that began too early to count
-	for attempt := 0; ; attempt++ {
-		if request && attempt < requestsMax {
-			release, err := g.Protector().HoldNewRound(ctx)
-			if err == nil {
-				release()
-			} else {
-				request = false // if the VM was started meanwhile, the protector tries again by itself
-			}
-		}
-		p, err := s.protections.Protection(g.Name)
-		if p.Last != nil && !p.Last.Moment.Before(since) {
-			return p.Last
-		}
-		if now, _ := s.groups.Find(g.Name); err != nil || p.Ended() || now != g || backoff.Sleep(ctx, poll) != nil {
-			return nil
-		}
-	}
 }
 
 // awaitCounted waits until the point with an end is committed, and is included in the shipper's counters.
