@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -14,6 +15,9 @@ import (
 
 // callTimeout limits a call whose context has no deadline. The daemon itself waits up to 30 s for a busy domain.
 const callTimeout = 2 * time.Minute
+
+// errLost replaces the client's errors for a closed connection, which do not name it.
+var errLost = errors.New("the connection to libvirt was lost, because libvirtd has ended or did not answer an earlier call in time")
 
 // Conn is a connection to a libvirt daemon. Its methods may be called concurrently.
 type Conn struct {
@@ -62,13 +66,23 @@ func (c *Conn) Do(ctx context.Context, calls func(*libvirt.Libvirt) error) error
 	}
 	stop := context.AfterFunc(ctx, c.Close)
 	err := calls(c.client)
+	inTime := stop()
 	switch {
-	case stop() || err == nil:
+	case inTime && c.isLost(err):
+		return errLost
+	case inTime || err == nil:
 		return err
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return fmt.Errorf("libvirt does not answer (%w); if virsh hangs too, restart libvirtd, which leaves the VMs running", ctx.Err())
 	}
 	return fmt.Errorf("waiting for libvirt: %w", ctx.Err())
+}
+
+// isLost reports whether a call has failed because the connection was closed during the call or before it.
+func (c *Conn) isLost(err error) bool {
+	during := errors.Is(err, libvirt.ErrInterrupted)
+	before := errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.EINVAL) && !c.client.IsConnected()
+	return during || before
 }
 
 // Disconnect is like Close, but first informs the daemon, which otherwise logs an error.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/digitalocean/go-libvirt"
@@ -34,6 +35,19 @@ func TestContextEndsCallToSilentDaemon(t *testing.T) {
 	}()
 	if _, err := virt.Connect(ctx, "qemu+unix:///session?socket="+path); !errors.Is(err, context.Canceled) {
 		t.Fatalf("Connect returned %v, want the context's error", err)
+	}
+}
+
+func TestLostConnectionIsNamed(t *testing.T) {
+	conn := virttest.Start(t).Connect(t)
+	err := conn.Do(t.Context(), func(l *libvirt.Libvirt) error {
+		conn.Close() // as after a call that has timed out
+		<-l.Disconnected()
+		_, err := l.DomainLookupByName("missing")
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "the connection to libvirt was lost") {
+		t.Fatalf("a call on a closed connection returns %v", err)
 	}
 }
 
