@@ -15,6 +15,7 @@ import (
 	"github.com/weirstor/weir/appliance/certs"
 	"github.com/weirstor/weir/appliance/internal/access"
 	"github.com/weirstor/weir/appliance/internal/gateway"
+	"github.com/weirstor/weir/replicate"
 	"github.com/weirstor/weir/replicate/rpc"
 	"github.com/weirstor/weir/target/iscsi"
 	"github.com/weirstor/weir/target/iscsi/initiator"
@@ -118,6 +119,27 @@ func TestSettingsFollowTheGroup(t *testing.T) {
 	checkCHAP(t, x.g1, "web", second)
 	checkCHAP(t, x.g1, "new", second)
 	check(x.g1, api.ModeAsync, 0)
+}
+
+// A failback takes the group some time before it reopens it. The gateway's outdated rules must not replace the newer ones meanwhile.
+func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
+	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+	const secret = "the secret of the standby site"
+	ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess("the replaced secret")))
+	g, err := x.g1.groups.Find("shop")
+	ok(nil, err)
+	x.handOverShop(x.g1)
+	ok(nil, x.restore())
+	ok(x.g2.frontends.SetAccess(ctx, "web", chapAccess(secret)))
+	x.handOverShop(x.g2)
+
+	ok(g.Remote.OpenSession(ctx, replicate.SessionRequest{Group: g.Path.ID(), GroupName: "shop", Gateway: x.g1.shared.GatewayID,
+		GatewayName: x.g1.proc.CertName, Takeover: true, Replace: true}))
+	ok(x.g1.cluster.Refresh(ctx))
+	g.AccessSender.Sync(ctx)
+
+	ok(nil, (&twoGateways{t: t, g2: x.g1, from: "g1/shop"}).restore())
+	checkCHAP(t, x.g1, "web", secret)
 }
 
 // A restored volume is closed while the node cannot supply its rules, also across a restart, and if the node has lost them.

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/weirstor/weir/admin/api"
@@ -51,6 +52,7 @@ func (g *Group) connectSettings() {
 		Changes:   func() uint64 { return g.Record.changes.Load() + g.Shared.File.changes.Load() },
 		Recorded:  g.Home.recordedVolumes,
 		Term:      g.currentTerm,
+		Arriving:  g.arriving,
 		Purged:    g.Purged,
 		Protected: func() bool { return g.Protector() != nil },
 	})
@@ -99,4 +101,12 @@ func (g *Group) currentTerm() uint64 {
 		return 0
 	}
 	return term
+}
+
+// arriving reports whether the cluster has granted this gateway a later term than g has. A failback takes the group in that way, and
+// only the reopened group loads the settings of the previous gateway.
+func (g *Group) arriving() bool {
+	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
+	isHolder := bytes.Equal(seen.GetGateway(), g.Shared.GatewayID[:])
+	return isHolder && seen.GetTerm() > g.Record.Get().Granted.termOf(g.Path.ID())
 }

@@ -43,6 +43,7 @@ type SenderOptions struct {
 	Changes   func() uint64                 // grows whenever the snapshot may have changed
 	Recorded  iter.Seq2[ident.UUID, string] // the IDs and names of the group's present and former volumes
 	Term      func() uint64                 // returns the gateway's term, or 0 if the cluster is known to have granted a later one
+	Arriving  func() bool                   // reports whether the gateway has taken the group in a term that the open group lacks
 	Purged    func() bool                   // reports whether the cluster has purged the group
 	Protected func() bool                   // reports whether the group is the copy of a machine
 }
@@ -165,7 +166,7 @@ func (r *Sender) BeforeCommit(ctx context.Context) {
 }
 
 // Sync sends the settings to each reachable node that may lack them. A node that was unreachable gets them again. A gateway that has
-// taken the group first loads the settings of the previous one.
+// taken the group first loads the settings of the previous one, and sends nothing until then, because its own may be outdated.
 func (r *Sender) Sync(ctx context.Context) {
 	select {
 	case r.syncing <- struct{}{}:
@@ -174,7 +175,7 @@ func (r *Sender) Sync(ctx context.Context) {
 		return
 	}
 	nodes := r.nodes()
-	if len(nodes) == 0 || !r.loader.loadIfDue(ctx) {
+	if len(nodes) == 0 || !r.loader.loadIfDue(ctx) || r.opt.Arriving() {
 		r.sent = nil
 		return
 	}
