@@ -40,6 +40,15 @@ func localStamp(c vm.Chain) string {
 	return strings.Join(all, "\n")
 }
 
+// localAtEnd returns the localStamp of a disk at the end of a Sync, or "" unless the whole content of a local device is known.
+func (d *disk) localAtEnd() string {
+	known := d.whole || d.stayedOpen
+	if !known || d.local == "" {
+		return ""
+	}
+	return localStamp(d.chain)
+}
+
 // localDevice examines a block device by its directory in sysfs. A kind of device that it does not know counts as shared.
 func localDevice(sysfs string) (stamp string, local bool) {
 	dir, err := filepath.EvalSymlinks(sysfs)

@@ -74,11 +74,17 @@ func TestRecheckOfALocalDevice(t *testing.T) {
 		recheck("the first copy", 4096)
 		recheck("a later copy", 4096)
 		r.Libvirt.Virsh(r.t, "destroy", r.diskServers()[0])
-		recheck("libvirt has closed the device", 4096)
+		recheck("libvirt has closed the device", diskBytes)
 		opt.Session.Close()
 		recheck("the session was closed", diskBytes)
 		recheck("it has stayed open again", 4096)
 		r.Tool("qemu-io", "-f", "raw", "-c", "write 0 512", r.Images[1])
 		recheck("a write past the device", diskBytes)
+
+		opt.Session.Close()
+		opt.Progress = r.writeAfter("comparing disk hdb", r.Images[1])
+		opt.Since = r.sync(c, opt)
+		opt.Progress = nil
+		recheck("a write past the device during a copy", diskBytes)
 	}})
 }

@@ -100,6 +100,9 @@ type disk struct {
 	whole      bool // the job has compared all of the image
 	assumed    bool // the difference relies on a Baseline
 	untracked  bool // the image has turned out to differ from the Baseline
+
+	local      string // the localStamp before the comparison; empty once the file behind a loop device has changed
+	stayedOpen bool   // the device is local, and is as a comparison in full and the later Syncs have left it
 }
 
 // Inspect returns what Sync would do, or why it would refuse. It changes nothing, locks no image, and works while the VM runs.

@@ -16,10 +16,6 @@ import (
 type Session struct {
 	mu      sync.Mutex         // held during a Sync
 	writers map[string]*writer // by vm.Storage.Source
-
-	// local has the localStamp of each local device that this session has compared in full, by source. It outlasts a writer that a
-	// restart of libvirt has closed, because the next Sync opens the device again.
-	local map[string]string
 }
 
 // writer is a disk that is open for writing.
@@ -29,6 +25,7 @@ type writer struct {
 	chain vm.Chain
 	stamp string // of the chain
 	mark  string // ImageState.Stamp; empty once a write has begun
+	local string // the localStamp of a device that was compared in full and has stayed open since; otherwise empty
 }
 
 // Close closes the disks. It waits for a Sync that is in progress.
@@ -37,17 +34,6 @@ func (s *Session) Close() {
 	defer s.mu.Unlock()
 	for source := range s.writers {
 		s.drop(source)
-	}
-	s.local = nil
-}
-
-// noteLocal records the localStamp of a disk at the end of a Sync, if its whole content is known.
-func (s *Session) noteLocal(d *disk) {
-	if s.local == nil {
-		s.local = map[string]string{}
-	}
-	if source := d.storage.Source; d.whole || s.local[source] != "" {
-		s.local[source] = localStamp(d.chain)
 	}
 }
 

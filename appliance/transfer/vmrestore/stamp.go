@@ -11,6 +11,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/intercept/vfs"
 	"github.com/weirstor/weir/target/backoff"
@@ -89,4 +90,17 @@ func (j *job) checkUnwritten(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// checkOtherWrites returns an error if another program has written an image since the job was planned. The job calls it before it
+// writes the image itself, or else at its end. The stamps of the Result would otherwise hide that write from the next Sync.
+func (j *job) checkOtherWrites(d *disk) error {
+	if localStamp(d.chain) != d.local { // this is no error, because the file behind a loop device may hold other volumes too
+		d.local = ""
+	}
+	if d.action == api.RestoreCreate || stampOf(d.chain) == d.stamp {
+		return nil
+	}
+	return api.Advise(fmt.Errorf("%w: another program has written to %s while disk %s of VM %s was being restored",
+		api.ErrConflict, d.storage.Place(), d.Name, j.Domain), "stop that program, and try again")
 }

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weirstor/weir/admin/api"
 	"github.com/weirstor/weir/appliance/protect/vm"
 	"github.com/weirstor/weir/appliance/protect/vm/vmtest"
 	"github.com/weirstor/weir/target/backoff"
@@ -214,4 +215,43 @@ func encryptedDisks(r *rig) {
 	r.must(os.Remove(r.Images[1]))
 	restore()
 	r.wantImage(r.Images[0]+".damaged", damaged)
+}
+
+// writeAfter returns a function for Options.Progress that changes the first byte of a file once, at the end of a step.
+func (r *rig) writeAfter(step, path string) func(api.Progress) {
+	done := false
+	return func(p api.Progress) {
+		if done || p.What != step || p.Done < p.Total {
+			return
+		}
+		done = true
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		r.must(err)
+		_, err = f.WriteAt([]byte{^r.read(path)[0]}, 0)
+		r.must(errors.Join(err, f.Close()))
+	}
+}
+
+// A failback's copy must not take another program's write for its own, whether or not it has to write the image too.
+//
+//weir:extra
+func TestWriteByAnotherProgramDuringACopy(t *testing.T) {
+	test := func(ownChange byte) func(*rig) {
+		return func(r *rig) {
+			c := twoDisks(1)
+			opt := r.beginFailback(r.commit(c))
+			opt.Since = r.sync(c, opt)
+			c["hda"][0]++
+			c["hdb"][diskBytes-1] += ownChange
+			point := r.commit(c)
+			opt.Progress = r.writeAfter("restoring disk hda", r.Images[1])
+			_, err := Sync(r.t.Context(), r.target, point, opt)
+			if !errors.Is(err, api.ErrConflict) || !strings.Contains(err.Error(), "another program has written to "+r.Images[1]) {
+				r.t.Errorf("the copy has returned %v", err)
+			}
+			r.syncTo(point, opt)
+			r.wantImage(r.Images[1], c["hdb"])
+		}
+	}
+	runCases(t, map[string]func(*rig){"unchanged": test(0), "changed": test(1)})
 }

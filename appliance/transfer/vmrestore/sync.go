@@ -134,6 +134,9 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 		return Result{}, err
 	}
 	for _, d := range changing {
+		if err := j.checkOtherWrites(d); err != nil {
+			return Result{}, err
+		}
 		if err := j.write(ctx, d, opt.Progress); err != nil {
 			return Result{}, fmt.Errorf("restoring disk %s to %s: %w", d.Name, d.storage.Place(), cmp.Or(ctx.Err(), err))
 		}
@@ -141,7 +144,7 @@ func Sync(ctx context.Context, t Target, p Point, opt Options) (Result, error) {
 	if err := j.writeTPM(); err != nil {
 		return Result{}, fmt.Errorf("restoring the TPM: %w", err)
 	}
-	return j.finish(ctx, opt)
+	return j.finish(ctx, changing, opt)
 }
 
 // compareDisks returns the disks that differ from the point.
@@ -229,8 +232,8 @@ func (d *disk) holds(r Result) bool {
 }
 
 // mayHaveChangedUnnoticed reports whether another host or the storage itself could have changed the image since the last Sync.
-func (j *job) mayHaveChangedUnnoticed(d *disk) bool {
-	return j.session.local[d.storage.Source] == "" && !showsAllChanges(d.chain)
+func (d *disk) mayHaveChangedUnnoticed() bool {
+	return !d.stayedOpen && !showsAllChanges(d.chain)
 }
 
 // compare sets the source and the difference of d.
@@ -239,6 +242,8 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	if err != nil {
 		return err
 	}
+	d.local = localStamp(d.chain)
+	d.stayedOpen = d.local != "" && d.writer != nil && d.writer.local == d.local
 	image, err := j.read(ctx, d)
 	if err != nil {
 		return err
@@ -246,10 +251,7 @@ func (j *job) compare(ctx context.Context, d *disk, near blocksync.Reader, opt O
 	if opt.Baseline.proves(d) {
 		return opt.Baseline.compare(ctx, j.point, d, image)
 	}
-	if j.session.local[d.storage.Source] != localStamp(d.chain) {
-		delete(j.session.local, d.storage.Source)
-	}
-	if !d.holds(opt.Since) || (opt.Recheck && j.mayHaveChangedUnnoticed(d)) {
+	if !d.holds(opt.Since) || (opt.Recheck && d.mayHaveChangedUnnoticed()) {
 		return j.compareWhole(ctx, d, opt)
 	}
 	d.difference, err = d.source.CompareSince(ctx, image, rpc.FromPoint(opt.Since.Point), opt.Since.Images[d.Name].State)
@@ -369,7 +371,7 @@ func (d *disk) apply(ctx context.Context, image *Image, newFile bool, progress p
 }
 
 // finish syncs all images, because an interrupted Sync may have left equal content in the page cache, and describes them.
-func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
+func (j *job) finish(ctx context.Context, changed []*disk, opt Options) (Result, error) {
 	point, err := rpc.ToPoint(j.point.ID)
 	if err != nil {
 		return Result{}, err
@@ -377,6 +379,11 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 	r := Result{Point: point, Images: map[string]ImageState{}, Received: j.fetched.received, paths: j.restoredPaths(), kept: j.kept,
 		Disks: j.Disks, Saved: j.saved, unshared: map[string]bool{}}
 	for _, d := range j.disks {
+		if !slices.Contains(changed, d) {
+			if err := j.checkOtherWrites(d); err != nil {
+				return Result{}, err
+			}
+		}
 		for _, path := range d.chain.Own {
 			if err := syncFile(path); err != nil {
 				return Result{}, err
@@ -386,7 +393,7 @@ func (j *job) finish(ctx context.Context, opt Options) (Result, error) {
 		if w := d.writer; w != nil {
 			w.chain, w.stamp, w.mark = d.chain, stamp, cmp.Or(stamp, rand.Text())
 			w.chain.Size, stamp = w.size, w.mark
-			j.session.noteLocal(d)
+			w.local = d.localAtEnd()
 		}
 		r.Images[d.Name], r.Lost = ImageState{stamp, d.source.State()}, d.appendRanges(r.Lost, d.lost)
 		r.Compared, r.Written, r.Received = r.Compared+d.difference.Compared, r.Written+d.written, r.Received+d.source.Received()
