@@ -70,25 +70,7 @@ var serverFaults = []serverFault{
 		r.bootAndWrite()
 		r.sh(startAgent)
 	}},
-	{name: "full disks", do: func(r *serverRig) { // the agent has no scratch disk, so the test fills those of the server and the gateway
-		r.sh("dd if=/dev/zero of=/mnt/nvme0n1/filler bs=1M 2>&1 | grep -q 'No space'; rm /mnt/nvme0n1/filler")
-		if os.Geteuid() != 0 {
-			r.t.Log("only root can fill the gateway's disk")
-			r.sh(killAgent + startAgent)
-			return
-		}
-		filler, err := os.Create(filepath.Join(filepath.Dir(r.gateway.Data), "filler"))
-		r.must(err)
-		for size, step := int64(0), int64(64<<20); step >= 4096; {
-			if err := syscall.Fallocate(int(filler.Fd()), 0, size, step); err == nil {
-				size += step
-			} else if err != syscall.EINTR {
-				step /= 2
-			}
-		}
-		r.failRound(harness.Trouble{})
-		r.must(errors.Join(filler.Close(), os.Remove(filler.Name())))
-	}},
+	{name: "full disks", do: (*serverRig).fillDisks},
 }
 
 // TestProtectServerUnderFaults injects each fault during the first copy and during later rounds. The server must keep writing, and
@@ -134,6 +116,35 @@ func (r *serverRig) bootAndWrite() {
 func (r *serverRig) writerContinues() {
 	r.t.Helper()
 	r.sh(fmt.Sprintf("until [ $(cat /run/written) -gt %d ]; do kill -0 $(cat /run/writer); sleep 0.1; done", r.written()+100))
+}
+
+// fillDisks fills a file system of the server and that of the gateway until a round has failed. The agent has no scratch disk to fill.
+//
+// The gateway's log has allocated some megabytes in advance, and a slow guest would need minutes to use them up with the numbered
+// writes. The server's file system is therefore filled with new data, which the next round has to copy.
+func (r *serverRig) fillDisks() {
+	r.sh("dd if=/dev/urandom of=/mnt/nvme0n1/filler bs=1M 2>&1 | grep -q 'No space'; sync")
+	if os.Geteuid() == 0 {
+		r.failRoundAtFullGateway()
+	} else {
+		r.t.Log("only root can fill the gateway's disk")
+		r.sh(killAgent + startAgent)
+	}
+	r.sh("rm /mnt/nvme0n1/filler")
+}
+
+func (r *serverRig) failRoundAtFullGateway() {
+	filler, err := os.Create(filepath.Join(filepath.Dir(r.gateway.Data), "filler"))
+	r.must(err)
+	for size, step := int64(0), int64(64<<20); step >= 4096; {
+		if err := syscall.Fallocate(int(filler.Fd()), 0, size, step); err == nil {
+			size += step
+		} else if err != syscall.EINTR {
+			step /= 2
+		}
+	}
+	r.failRound(harness.Trouble{})
+	r.must(errors.Join(filler.Close(), os.Remove(filler.Name())))
 }
 
 // failRound applies trouble to the link until the agent reports a failed round.
