@@ -78,7 +78,7 @@ func TestRecheckOfALocalDevice(t *testing.T) {
 		opt.Session.Close()
 		recheck("the session was closed", diskBytes)
 		recheck("it has stayed open again", 4096)
-		r.Tool("qemu-io", "-f", "raw", "-c", "write 0 512", r.Images[1])
+		r.Tool("qemu-io", "-f", "raw", "-c", "write 64k 512", r.Images[1])
 		recheck("a write past the device", diskBytes)
 
 		opt.Session.Close()

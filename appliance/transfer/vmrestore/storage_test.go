@@ -217,7 +217,7 @@ func encryptedDisks(r *rig) {
 	r.wantImage(r.Images[0]+".damaged", damaged)
 }
 
-// writeAfter returns a function for Options.Progress that changes the first byte of a file once, at the end of a step.
+// writeAfter returns a function for Options.Progress that changes a byte in the middle of a file once, at the end of a step.
 func (r *rig) writeAfter(step, path string) func(api.Progress) {
 	done := false
 	return func(p api.Progress) {
@@ -227,7 +227,7 @@ func (r *rig) writeAfter(step, path string) func(api.Progress) {
 		done = true
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		r.must(err)
-		_, err = f.WriteAt([]byte{^r.read(path)[0]}, 0)
+		_, err = f.WriteAt([]byte{^r.read(path)[diskBytes/2]}, diskBytes/2)
 		r.must(errors.Join(err, f.Close()))
 	}
 }
