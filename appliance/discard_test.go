@@ -51,6 +51,8 @@ func TestRevertDiscardsBacklog(t *testing.T) {
 	if _, err := s.reverts.Revert(interrupted, "main", in, atStep(reverter.StepFetch, cancel)); err == nil {
 		t.Fatal("the revert was not interrupted")
 	}
+	// The upload has continued during the checks above, and has stopped now. At most one write of the connection is still in progress.
+	sentBefore := s.main().Home.Traffic.Sent.Load()
 	ok(s.main().Path.Seal(ctx, "later")) // refused while a span is open
 
 	if out, err := s.reverts.Revert(ctx, "main", in, quiet); err != nil || !out.Uncommitted || out.Before != "" || len(out.Discarded) != 2 {
@@ -63,8 +65,8 @@ func TestRevertDiscardsBacklog(t *testing.T) {
 	hasBlock(t, s, "web@after", 1)
 	hasBlock(t, s, "db@after", 2)
 	ending(t, api.ErrNotFound)(s.points.Snapshot(ctx, "main", "encrypted"))
-	if sent := s.main().Home.Traffic.Sent.Load(); sent > 2<<20 {
-		t.Errorf("%d bytes were sent", sent)
+	if sent := s.main().Home.Traffic.Sent.Load() - sentBefore; sent > 1<<20 {
+		t.Errorf("%d bytes were sent after the backlog was discarded", sent)
 	}
 }
 
