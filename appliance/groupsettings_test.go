@@ -121,7 +121,8 @@ func TestSettingsFollowTheGroup(t *testing.T) {
 	check(x.g1, api.ModeAsync, 0)
 }
 
-// A failback takes the group some time before it reopens it. The gateway's outdated rules must not replace the newer ones meanwhile.
+// A failback takes the group some time before it reopens it. The gateway's outdated rules must not replace the newer ones meanwhile,
+// nor after a failover that has interrupted the failback.
 func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
 	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
 	const secret = "the secret of the standby site"
@@ -135,11 +136,39 @@ func TestReturningGatewaySendsNoOutdatedRules(t *testing.T) {
 
 	ok(g.Remote.OpenSession(ctx, replicate.SessionRequest{Group: g.Path.ID(), GroupName: "shop", Gateway: x.g1.shared.GatewayID,
 		GatewayName: x.g1.proc.CertName, Takeover: true, Replace: true}))
-	ok(x.g1.cluster.Refresh(ctx))
-	g.AccessSender.Sync(ctx)
+	syncAccess(t, x.g1, "shop")
+
+	stop(t, x.g1)
+	ok(x.node.failovers.Failover(ctx, api.FailoverRequest{Group: "g1/shop", Force: true}, quiet))
+	x.g1 = start(t, x.g1.proc.Role, x.g1.proc.Config)
+	syncAccess(t, x.g1, "shop")
 
 	ok(nil, (&twoGateways{t: t, g2: x.g1, from: "g1/shop"}).restore())
 	checkCHAP(t, x.g1, "web", secret)
+}
+
+// A gateway that was failed over still has the newest rules, so a change there must reach the nodes.
+func TestFailedOverGatewaySendsItsRules(t *testing.T) {
+	x, ctx, ok := startTwoGateways(t), t.Context(), ending(t, nil)
+	const secret = "the secret after the failover"
+	ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess("the replaced secret")))
+	syncAccess(t, x.g1, "shop")
+	ok(x.node.failovers.Failover(ctx, api.FailoverRequest{Group: "g1/shop", Force: true}, quiet))
+	syncAccess(t, x.g1, "shop")
+	ok(x.g1.frontends.SetAccess(ctx, "web", chapAccess(secret)))
+	syncAccess(t, x.g1, "shop")
+
+	ok(nil, x.restore())
+	checkCHAP(t, x.g2, "web", secret)
+}
+
+// syncAccess makes a gateway read the cluster's state, and send a group's rules as it does periodically.
+func syncAccess(t *testing.T, s *System, group string) {
+	ok := ending(t, nil)
+	g, err := s.groups.Find(group)
+	ok(nil, err)
+	ok(s.cluster.Refresh(t.Context()))
+	g.AccessSender.Sync(t.Context())
 }
 
 // A restored volume is closed while the node cannot supply its rules, also across a restart, and if the node has lost them.

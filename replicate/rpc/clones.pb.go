@@ -373,14 +373,17 @@ func (x *CloneVolume) GetIscsi() string {
 }
 
 type SetAccessRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Group         []byte                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	Gateway       []byte                 `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"` // UUID of the gateway that assigns the revision numbers
-	Volumes       []*VolumeAccess        `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	Term          uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`         // the gateway's term; 0: only the listed volumes' rules are given, and not the following fields
-	Sequence      uint64                 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"` // orders the requests of one term
-	Settings      []byte                 `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`  // the group's other settings, which nodes store unread
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Node     string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Group    []byte                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Gateway  []byte                 `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"` // UUID of the gateway that assigns the revision numbers
+	Volumes  []*VolumeAccess        `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Term     uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`         // the gateway's term; 0: only the listed volumes' rules are given, and not sequence and settings
+	Sequence uint64                 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"` // orders the requests of one term
+	Settings []byte                 `protobuf:"bytes,7,opt,name=settings,proto3" json:"settings,omitempty"`  // the group's other settings, which nodes store unread
+	// With term 0: the last term in which the gateway wrote to the group. A node that has the rules of a later term ignores the request.
+	// Gateways and nodes before release 0.7.0 do not know this field.
+	LastTerm      *uint64 `protobuf:"varint,8,opt,name=last_term,json=lastTerm,proto3,oneof" json:"last_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +465,13 @@ func (x *SetAccessRequest) GetSettings() []byte {
 		return x.Settings
 	}
 	return nil
+}
+
+func (x *SetAccessRequest) GetLastTerm() uint64 {
+	if x != nil && x.LastTerm != nil {
+		return *x.LastTerm
+	}
+	return 0
 }
 
 type SetAccessReply struct {
@@ -845,7 +855,7 @@ const file_clones_proto_rawDesc = "" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x14\n" +
 	"\x05place\x18\x03 \x01(\tR\x05place\x12\x10\n" +
 	"\x03nbd\x18\x04 \x01(\tR\x03nbd\x12\x14\n" +
-	"\x05iscsi\x18\x05 \x01(\tR\x05iscsi\"\xd3\x01\n" +
+	"\x05iscsi\x18\x05 \x01(\tR\x05iscsi\"\x83\x02\n" +
 	"\x10SetAccessRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\fR\x05group\x12\x18\n" +
@@ -853,7 +863,10 @@ const file_clones_proto_rawDesc = "" +
 	"\avolumes\x18\x04 \x03(\v2\x15.weir.v1.VolumeAccessR\avolumes\x12\x12\n" +
 	"\x04term\x18\x05 \x01(\x04R\x04term\x12\x1a\n" +
 	"\bsequence\x18\x06 \x01(\x04R\bsequence\x12\x1a\n" +
-	"\bsettings\x18\a \x01(\fR\bsettings\">\n" +
+	"\bsettings\x18\a \x01(\fR\bsettings\x12 \n" +
+	"\tlast_term\x18\b \x01(\x04H\x00R\blastTerm\x88\x01\x01B\f\n" +
+	"\n" +
+	"_last_term\">\n" +
 	"\x0eSetAccessReply\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x12\n" +
 	"\x04shut\x18\x02 \x03(\tR\x04shut\"Z\n" +
@@ -957,6 +970,7 @@ func file_clones_proto_init() {
 		return
 	}
 	file_provider_proto_init()
+	file_clones_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -27,6 +27,16 @@ func CompareVersions(a, b *rpc.SetAccessRequest) int {
 	return cmp.Or(cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetSequence(), b.GetSequence()))
 }
 
+// Outdated reports whether a request has the rules of a gateway that another one has followed since. The cluster names such a gateway
+// as the holder from the moment at which its failback takes the group, although it loads the newer rules only when it reopens the group.
+func (t *Table) Outdated(group ident.UUID, r *rpc.SetAccessRequest) bool {
+	if r.LastTerm == nil {
+		return false
+	}
+	stored, _ := t.readGroup(group) // a missing or damaged file has no newer rules
+	return stored.GetTerm() > r.GetLastTerm()
+}
+
 // StoreGroup durably keeps the request of a group's holder for the group's next gateway, unless a later request has overtaken it.
 func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 	tooLong := func(v *rpc.VolumeAccess) bool {
@@ -39,6 +49,7 @@ func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 	defer t.storingGroup.Unlock()
 	old, _ := t.readGroup(group) // a damaged file is replaced
 	next := proto.CloneOf(r)
+	next.LastTerm = nil // it describes only the request
 	for _, v := range next.Volumes {
 		if len(v.Author) == 0 {
 			v.Author = r.GetGateway()

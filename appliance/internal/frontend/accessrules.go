@@ -187,6 +187,9 @@ func (n nodeAccess) SetAccess(ctx context.Context, r *rpc.SetAccessRequest) (*rp
 		volumes = append(volumes, v)
 	}
 	table := n.s.admission.table
+	if table.Outdated(group, r) {
+		return &rpc.SetAccessReply{}, nil
+	}
 	if n.s.proc.HasGateway() { // role all serves only its own groups, by its own rules
 		return &rpc.SetAccessReply{}, table.StoreGroup(group, r)
 	}

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/weirstor/weir/admin/api"
@@ -52,7 +51,7 @@ func (g *Group) connectSettings() {
 		Changes:   func() uint64 { return g.Record.changes.Load() + g.Shared.File.changes.Load() },
 		Recorded:  g.Home.recordedVolumes,
 		Term:      g.currentTerm,
-		Arriving:  g.arriving,
+		LastTerm:  g.lastTerm,
 		Purged:    g.Purged,
 		Protected: func() bool { return g.Protector() != nil },
 	})
@@ -96,17 +95,12 @@ func (g *Group) applyWeight() {
 
 // currentTerm returns the gateway's term, or 0 if the cluster is known to have granted a later one.
 func (g *Group) currentTerm() uint64 {
-	term := g.Record.Get().Granted.termOf(g.Path.ID())
+	term := g.lastTerm()
 	if seen, _, _ := g.Cluster.LatestOf(g.Path.ID()); term < seen.GetTerm() || g.Diverged.Get() != nil {
 		return 0
 	}
 	return term
 }
 
-// arriving reports whether the cluster has granted this gateway a later term than g has. A failback takes the group in that way, and
-// only the reopened group loads the settings of the previous gateway.
-func (g *Group) arriving() bool {
-	seen, _, _ := g.Cluster.LatestOf(g.Path.ID())
-	isHolder := bytes.Equal(seen.GetGateway(), g.Shared.GatewayID[:])
-	return isHolder && seen.GetTerm() > g.Record.Get().Granted.termOf(g.Path.ID())
-}
+// lastTerm returns the latest term in which the group was open for writing at this gateway, or 0 if there is none.
+func (g *Group) lastTerm() uint64 { return g.Record.Get().Granted.termOf(g.Path.ID()) }

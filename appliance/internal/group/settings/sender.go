@@ -43,7 +43,7 @@ type SenderOptions struct {
 	Changes   func() uint64                 // grows whenever the snapshot may have changed
 	Recorded  iter.Seq2[ident.UUID, string] // the IDs and names of the group's present and former volumes
 	Term      func() uint64                 // returns the gateway's term, or 0 if the cluster is known to have granted a later one
-	Arriving  func() bool                   // reports whether the gateway has taken the group in a term that the open group lacks
+	LastTerm  func() uint64                 // returns the gateway's latest term, even if the cluster has granted a later one
 	Purged    func() bool                   // reports whether the cluster has purged the group
 	Protected func() bool                   // reports whether the group is the copy of a machine
 }
@@ -82,7 +82,8 @@ type settingsSource struct {
 type outgoing struct {
 	volumes  []access.Volume
 	settings Snapshot
-	term     uint64 // 0 if the gateway no longer writes to the group, and sends only the rules
+	term     uint64  // 0 if the gateway no longer writes to the group, and sends only the rules
+	lastTerm *uint64 // with term 0, it lets a node recognize rules that a later gateway has replaced
 	version  uint64
 }
 
@@ -129,7 +130,8 @@ func (r *Sender) current() outgoing {
 	}
 	settings := r.opt.Snapshot()
 	if hash != r.source.rules || source.term != r.source.term || !reflect.DeepEqual(settings, r.latest.settings) {
-		r.latest = outgoing{volumes, settings, source.term, max(r.latest.version+1, uint64(time.Now().UnixNano()))}
+		version := max(r.latest.version+1, uint64(time.Now().UnixNano()))
+		r.latest = outgoing{volumes: volumes, settings: settings, term: source.term, version: version}
 	}
 	r.source = source
 	return r.latest
@@ -166,7 +168,7 @@ func (r *Sender) BeforeCommit(ctx context.Context) {
 }
 
 // Sync sends the settings to each reachable node that may lack them. A node that was unreachable gets them again. A gateway that has
-// taken the group first loads the settings of the previous one, and sends nothing until then, because its own may be outdated.
+// taken the group first loads the settings of the previous one.
 func (r *Sender) Sync(ctx context.Context) {
 	select {
 	case r.syncing <- struct{}{}:
@@ -175,11 +177,14 @@ func (r *Sender) Sync(ctx context.Context) {
 		return
 	}
 	nodes := r.nodes()
-	if len(nodes) == 0 || !r.loader.loadIfDue(ctx) || r.opt.Arriving() {
+	if len(nodes) == 0 || !r.loader.loadIfDue(ctx) {
 		r.sent = nil
 		return
 	}
 	out := r.current()
+	if out.term == 0 {
+		out.lastTerm = new(r.opt.LastTerm())
+	}
 	volumes, version := out.volumes, out.version
 	sent := make([]sentAccess, len(nodes))
 	var sending sync.WaitGroup
@@ -221,7 +226,7 @@ func anyAccessRules(volumes []access.Volume) bool {
 // send sends the rules to a node, and returns the volumes that no host could attach there.
 func (r *Sender) send(ctx context.Context, node string, out outgoing) (shut []string, err error) {
 	group, gateway := r.g.Path.ID(), r.g.Gateway
-	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:]}
+	q := &rpc.SetAccessRequest{Node: node, Group: group.UUID[:], Gateway: gateway[:], LastTerm: out.lastTerm}
 	if out.term > 0 {
 		q.Term, q.Sequence = out.term, out.version
 		q.Settings, err = out.settings.Encode()
