@@ -27,8 +27,8 @@ func CompareVersions(a, b *rpc.SetAccessRequest) int {
 	return cmp.Or(cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetSequence(), b.GetSequence()))
 }
 
-// Outdated reports whether a request has the rules of a gateway that another one has followed since. The cluster names such a gateway
-// as the holder from the moment at which its failback takes the group, although it loads the newer rules only when it reopens the group.
+// Outdated reports whether the stored rules are from a later term than the last one in which the request's gateway wrote to the group.
+// This happens during a failback: the returning gateway holds the group again, but loads the newer rules only when it reopens the group.
 func (t *Table) Outdated(group ident.UUID, r *rpc.SetAccessRequest) bool {
 	if r.LastTerm == nil {
 		return false
@@ -49,7 +49,7 @@ func (t *Table) StoreGroup(group ident.UUID, r *rpc.SetAccessRequest) error {
 	defer t.storingGroup.Unlock()
 	old, _ := t.readGroup(group) // a damaged file is replaced
 	next := proto.CloneOf(r)
-	next.LastTerm = nil // it describes only the request
+	next.LastTerm = nil // it is needed only by Outdated, and is not stored
 	for _, v := range next.Volumes {
 		if len(v.Author) == 0 {
 			v.Author = r.GetGateway()
