@@ -10,7 +10,7 @@ import (
 )
 
 // release is the version of this source tree. The first section of CHANGELOG.md and VERSION in the Makefile name the same one.
-const release = "0.7.0"
+const release = "0.8.0"
 
 // OldestRelease is the oldest release that can open the data of this build, as long as its cluster has not used the journal.
 const OldestRelease = daemon.OldestRelease
@@ -25,7 +25,7 @@ func OldestReleaseBelow(dir string) string {
 const archiveCommit = "$Format:%H$"
 
 // Version returns the release, followed by the abbreviated commit if it is known, and by "+" if the tree had uncommitted changes:
-// for example "0.7.0-1a2b3c4d+".
+// for example "0.8.0-1a2b3c4d+".
 func Version() string { return thisBuild().version() }
 
 // Commit returns the hash of the commit that this program was built from, or "" if it is not known. After go install, only its first

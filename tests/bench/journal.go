@@ -23,7 +23,7 @@ const journalSeconds = 3570
 
 // measureJournal runs sysbench on PostgreSQL. Its case "size" compares the journal with the bytes on the link, and assembles one of the
 // last seconds. Its case "space" compares the journal with keeping every point, for which it waits until the store is cold. Its case "cost"
-// compares the node with that of the newest release, while both have the same load at the same time.
+// compares the node with that of a release without a journal, while both have the same load at the same time.
 func measureJournal(ctx context.Context, o options) (string, error) {
 	if !o.secondsGiven {
 		o.seconds, o.secondsGiven = journalSeconds, true
@@ -266,11 +266,9 @@ type nodeCost struct {
 }
 
 func journalCost(ctx context.Context, o options) ([][]string, error) {
-	releases := harness.Releases()
-	newest := releases[len(releases)-1]
 	released := o
 	var err error
-	if released.binary, err = newest.Build(ctx, os.Stderr); err != nil {
+	if released.binary, err = harness.ReleaseWithoutJournal().Build(ctx, os.Stderr); err != nil {
 		return nil, err
 	}
 	var costs [2]nodeCost
@@ -294,8 +292,8 @@ func journalCost(ctx context.Context, o options) ([][]string, error) {
 		return nil, err
 	}
 	return [][]string{
-		{"the node's processor time ÷ the newest release", fmt.Sprintf("%.2f", costs[0].seconds/costs[1].seconds)},
-		{"the node's peak memory ÷ the newest release", fmt.Sprintf("%.2f", costs[0].peakKiB/costs[1].peakKiB)},
+		{"the node's processor time ÷ a release without a journal", fmt.Sprintf("%.2f", costs[0].seconds/costs[1].seconds)},
+		{"the node's peak memory ÷ a release without a journal", fmt.Sprintf("%.2f", costs[0].peakKiB/costs[1].peakKiB)},
 	}, nil
 }
 

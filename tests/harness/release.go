@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -28,7 +29,14 @@ func Releases() []Release {
 		{"0.4.0", "2aa3036f1cabeae75633bf631051f43b9cd945c3"},
 		{"0.5.0", "5a213dc8e4d0caa9139a30773b6943a404e51a93"},
 		{"0.6.0", "91cb169dae4c5c296a01eeaf85e468995c0ff3e7"},
+		{"0.7.0", "393c8804e26bb3fdc7b9a466cf84f989deeb8cc1"},
 	}
+}
+
+// ReleaseWithoutJournal returns the last release whose nodes keep no journal.
+func ReleaseWithoutJournal() Release {
+	all := Releases()
+	return all[slices.IndexFunc(all, func(r Release) bool { return r.Version == "0.6.0" })]
 }
 
 // ErrNoHistory means that the source tree is not a git checkout that has a release's commit.

@@ -106,7 +106,7 @@ func TestScrubReportsTheJournal(t *testing.T) {
 //weir:full-only
 func TestJournalDuringAnUpgrade(t *testing.T) {
 	ctx := testContext(t, 8*time.Minute)
-	c := &cluster{dir: t.TempDir(), names: nodeNames, binary: releasetest.Binary(t, releaseWithoutJournal(t))}
+	c := &cluster{dir: t.TempDir(), names: nodeNames, binary: releasetest.Binary(t, harness.ReleaseWithoutJournal())}
 	c.start(t, ctx)
 	if err := c.gateway.Stop(); err != nil {
 		t.Fatal(err)
@@ -133,14 +133,4 @@ func TestJournalDuringAnUpgrade(t *testing.T) {
 		_, err := harness.Run(ctx, setJournal...)
 		return err
 	})
-}
-
-func releaseWithoutJournal(t *testing.T) harness.Release {
-	for _, release := range harness.Releases() {
-		if release.Version == "0.6.0" {
-			return release
-		}
-	}
-	t.Fatal("release 0.6.0 is unknown")
-	return harness.Release{}
 }
